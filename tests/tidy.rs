@@ -105,7 +105,7 @@ fn paths_of_routes_stand_in_their_table() {
         // Traces go to other programs, which have routes of their own.
         let may = name.starts_with("node/shared/model/src/routes/")
             || name == "node/shared/model/src/openapi.rs"
-            || name.contains("/src/telemetry");
+            || name.starts_with("node/daemon/telemetry/");
         if may || !(name.starts_with("node/") && name.contains("/src/")) || name.ends_with("tests.rs") {
             return None;
         }

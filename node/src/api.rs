@@ -2,7 +2,7 @@
 //! token. Reaches the node only through [`NodeApi`] and decides nothing about tasks.
 
 pub use rc_node_config::paths::TOKEN_FILE;
-pub use rc_node_engine::node::api::NodeApi;
+pub use rc_node_engine::handle::NodeApi;
 pub use rc_node_model::problem::{ApiProblem, ErrorCode};
 pub use rc_node_server::{
     ApiFrontend, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, serve_http, serve_https,

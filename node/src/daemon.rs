@@ -4,7 +4,7 @@ use crate::App;
 use futures_util::future::LocalBoxFuture;
 use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
 use rc_node_config::{DaemonConfig, LogFormat, NodeConfig, paths};
-use rc_node_engine::driver::NodeHandle;
+use rc_node_engine::handle::NodeHandle;
 use rc_node_engine::node::{Node, NodeError, StartOptions};
 use rc_node_model::reports::NodeStatus;
 use rc_node_model::routes::DevicePermissions;
@@ -70,15 +70,15 @@ impl NodeLauncher for DaemonLauncher {
     }
 
     fn copy_log_to(&self, file: &Path) {
-        rc_node_engine::telemetry::copy_log_to(file);
+        rc_node_telemetry::copy_log_to(file);
     }
 
     fn start_logging(&self, format: LogFormat) {
-        rc_node_engine::telemetry::init(format);
+        rc_node_telemetry::init(format);
     }
 
     fn start_logging_for_terminal(&self, notices: tokio::sync::mpsc::Sender<String>) {
-        rc_node_engine::telemetry::init_for_terminal(notices);
+        rc_node_telemetry::init_for_terminal(notices);
     }
 
     #[cfg(feature = "wasm")]

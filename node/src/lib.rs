@@ -168,7 +168,10 @@ pub mod clock {
 /// The driver connects the scheduler with the outside world: one task owns the scheduler, feeds it inputs and carries
 /// out its effects. It makes no decisions about tasks.
 pub mod driver {
-    pub use rc_node_engine::driver::{AcceptedTasks, BatchList, LocalSchedules, NodeHandle, ResultBody};
+    pub use rc_node_driver::attempts::conversion::ResultBody;
+    pub use rc_node_driver::handle::pending::AcceptedTasks;
+    pub use rc_node_driver::handle::queries::BatchList;
+    pub use rc_node_engine::handle::{LocalSchedules, NodeHandle};
     pub use rc_node_model::explanation::{DecidedPlacement, TaskExplanation};
     pub use rc_node_model::reports::{
         AttemptReport, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskReport,
@@ -176,7 +179,9 @@ pub mod driver {
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_engine::driver::{AcceptedTasks as Accepted, LocalSchedules as Schedules, NodeHandle as Handle};
+    pub use rc_node_driver::handle::pending::AcceptedTasks as Accepted;
+    #[doc(hidden)]
+    pub use rc_node_engine::handle::{LocalSchedules as Schedules, NodeHandle as Handle};
     #[doc(hidden)]
     pub use rc_node_model::explanation::{DecidedPlacement as Placed, TaskExplanation as Explanation};
     #[doc(hidden)]
@@ -186,12 +191,12 @@ pub mod driver {
 /// Recent events for people and programs that listen: a ring buffer from which a listener can continue after an
 /// interruption and learn how many events it has missed.
 pub mod events {
-    pub use rc_node_engine::events::{EventBatch, EventLog, EventReader};
     pub use rc_node_model::event::{EventId, EventKind, EventRow};
+    pub use rc_node_telemetry::events::{EventBatch, EventLog, EventReader};
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_engine::events::EventBatch as Batch;
+    pub use rc_node_telemetry::events::EventBatch as Batch;
 }
 
 /// Runs assigned tasks and reports the end of each exactly once.
@@ -254,11 +259,11 @@ pub mod live {
 
 /// This device's metrics for Prometheus: counted as things happen, formatted on request.
 pub mod metrics {
-    pub use rc_node_engine::metrics::{DurationBuckets, MetricCounts, MetricsReport, render};
+    pub use rc_node_telemetry::metrics::{DurationBuckets, MetricCounts, MetricsReport, render};
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_engine::metrics::DurationBuckets as Buckets;
+    pub use rc_node_telemetry::metrics::DurationBuckets as Buckets;
 }
 
 /// Task statistics of a period: counts, success rate and times, by device or by type. Calculated from the records in
@@ -280,19 +285,19 @@ pub mod stats {
 /// is logged.
 pub mod telemetry {
     pub use rc_node_config::LogFormat;
-    pub use rc_node_engine::telemetry::{init, set_instance_id};
+    pub use rc_node_telemetry::{init, set_instance_id};
 
     /// Exports the traces of tasks to an OpenTelemetry collector, if the owner configured one. Uses OTLP over HTTP in JSON,
     /// without additional libraries.
     pub mod otlp {
         pub use rc_node_config::telemetry::{BadCollector, CollectorAddress};
-        pub use rc_node_engine::telemetry::otlp::{SpanExporter, TraceSpan};
+        pub use rc_node_telemetry::otlp::{SpanExporter, TraceSpan};
 
         // The names of earlier releases.
         #[doc(hidden)]
         pub use rc_node_config::telemetry::CollectorAddress as Collector;
         #[doc(hidden)]
-        pub use rc_node_engine::telemetry::otlp::{SpanExporter as Exporter, TraceSpan as Span};
+        pub use rc_node_telemetry::otlp::{SpanExporter as Exporter, TraceSpan as Span};
     }
 }
 

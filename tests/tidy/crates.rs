@@ -12,8 +12,9 @@ use std::process::Command;
 /// for the fuzz targets of node.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli client config device engine guess handler mcp model notify p2p pages runner
-                sandbox scheduler serve server software store streams table terminal tree undo volumes workdirs
+    node:       base checkpoint cli client config device driver engine guess handler mcp model notify p2p pages
+                runner sandbox scheduler serve server software store streams table telemetry terminal tree undo
+                volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store streams tree
@@ -23,8 +24,9 @@ const ALLOWED: &str = "
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store streams
     doctor:     base device model scheduler
-    engine:     base checkpoint config device guess handler model notify p2p packages runner sandbox scheduler
-                secrets serve software store streams terminal tree volumes workdirs
+    driver:     base device guess handler model p2p runner sandbox scheduler store streams telemetry
+    engine:     base checkpoint config device driver guess handler model notify p2p packages runner sandbox
+                scheduler secrets serve software store streams telemetry terminal tree volumes workdirs
     guess:      base
     handler:    base model scheduler store
     manual:
@@ -40,12 +42,14 @@ const ALLOWED: &str = "
     sandbox:    base
     secrets:    base device p2p scheduler
     serve:      base handler model p2p sandbox scheduler streams
-    server:     axum base checkpoint config device engine manual model scheduler store streams tree workdirs
+    server:     axum base checkpoint config device driver engine manual model scheduler store streams telemetry tree
+                workdirs
     software:   base packages sandbox
     store:      base scheduler streams
     streams:    base p2p scheduler
     supply:
     table:      base client guess
+    telemetry:  base config model runner scheduler store
     terminal:   base sandbox scheduler streams
     tree:       base scheduler store
     undo:       base

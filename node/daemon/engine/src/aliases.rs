@@ -8,11 +8,13 @@ use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::names::{composed, is_same};
 use rc_node_base::text::mentions;
+use rc_node_driver::hooks::TaskObserver;
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
 use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
+use rc_scheduler::SchedulerView;
 use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -184,6 +186,16 @@ pub(crate) struct AliasFinder {
 impl std::fmt::Debug for AliasFinder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("AliasFinder")
+    }
+}
+
+impl TaskObserver for AliasFinder {
+    fn fact_stored(&mut self, task: TaskId, fact: &Fact, _: SchedulerView<'_>) {
+        self.index().note(task, fact);
+    }
+
+    fn task_removed(&mut self, task: TaskId) {
+        self.index().forget(task);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Lists, stores and removes the entries of the [catalog](rc_node_model::catalog), of any kind.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::accept::accept;
 use rc_node_base::names::{composed, is_same};

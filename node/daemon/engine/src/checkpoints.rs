@@ -1,30 +1,40 @@
 //! Tells the checkpoint repository what it must know about the cluster, and words its findings for the API.
 
-use crate::driver::answer::answer;
-use crate::driver::blob_replicas::replica_hosts;
-use crate::driver::handle::NodeHandle;
-use crate::driver::weak_handle::WeakHandle;
+use crate::handle::NodeHandle;
 use crate::membership::MembershipRegistrar;
 use async_trait::async_trait;
 use rc_node_base::boxed;
 use rc_node_base::calendar::timestamp::known;
-use rc_node_checkpoint::{CheckpointSurvey, ClusterKnowledge, TroubleListener};
+use rc_node_checkpoint::{CheckpointRepository, CheckpointSurvey, ClusterKnowledge, TroubleListener};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{LimitKey, PolicyHandle};
+use rc_node_driver::handle::answer::answer;
+use rc_node_driver::handle::weak_handle::WeakHandle;
+use rc_node_driver::hooks::TaskObserver;
+use rc_node_driver::submit::blob_replicas::replica_hosts;
 use rc_node_model::api::{CheckpointView, DeviceNames, extra_name};
 use rc_node_model::capabilities::{CHECKPOINT_CAPABILITY, VOLUME_CAPABILITY};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::reports::{DriverError, TaskReport};
+use rc_node_model::task_types::checkpoint::has_checkpoints;
 use rc_node_notify::{Notifier, TaskJob, TroubleReport};
-use rc_scheduler::{Capacity, DeviceId, Status, TaskId, TaskSpec};
+use rc_scheduler::{Capacity, DeviceId, Fact, SchedulerView, Status, TaskId};
 use std::time::Duration;
 
 /// Time for the other devices to tell their checkpoints to somebody who looks at a task.
 const SHOW_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Whether a task asks for checkpoints.
-pub(crate) fn has_checkpoints(spec: &TaskSpec) -> bool {
-    spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
+/// Lets the repository delete the checkpoints of tasks that are over.
+pub(crate) struct CheckpointCleaner(pub(crate) CheckpointRepository);
+
+impl TaskObserver for CheckpointCleaner {
+    fn fact_stored(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+        // The checkpoints may be obsolete once the end of the task is committed, or its files are removed. A removal is
+        // stored as `Fact::Unknown` (rule 31k). `task_ended` checks whether the task is over.
+        if matches!(fact, Fact::Committed(_) | Fact::Unknown { .. }) && view.spec(task).is_some_and(has_checkpoints) {
+            self.0.task_ended(task);
+        }
+    }
 }
 
 /// The node, as its checkpoint repository sees it.

@@ -1,8 +1,8 @@
 //! Shows the devices of the cluster, gives them orders, and renames this one.
 
+use crate::handle::NodeApi;
 use crate::health::checkup::{CheckupReport, PeerCheckup};
 use crate::membership::MembershipRegistrar;
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
 use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;

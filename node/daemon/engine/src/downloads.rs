@@ -12,13 +12,14 @@ pub(crate) mod url_data;
 mod wire;
 
 pub use wire::fuzz_decode;
-pub(crate) use wire::{DownloadError, DownloadProgress, UrlContent, WantedUrl};
+pub(crate) use wire::{DownloadError, UrlContent, WantedUrl};
 
 use futures_util::future::join_all;
 use index::DownloadIndex;
 use rc_node_base::locks::locked;
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::PolicyHandle;
+use rc_node_driver::attempts::preparation::DownloadProgress;
 use rc_node_model::data_entry::url_setting;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_runner::download::UrlOpener;

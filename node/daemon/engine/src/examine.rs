@@ -1,7 +1,7 @@
 //! Finds the device that keeps the work directory of a failed command, or has the terminal of a running one.
 
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use async_trait::async_trait;
 use rc_node_base::boxed;

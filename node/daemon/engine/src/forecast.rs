@@ -12,7 +12,7 @@ mod setup;
 mod tests;
 mod times;
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::task_list::open_statuses;
 use rc_node_base::clock;

@@ -6,7 +6,7 @@ mod dismissal;
 mod maps;
 mod tasks;
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use futures_util::future::join_all;
 use rc_node_base::suggest::did_you_mean;

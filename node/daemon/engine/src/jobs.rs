@@ -26,7 +26,7 @@ pub(crate) use parts::never_run;
 pub use parts::unpack as unpack_part;
 pub(crate) use state::{BatchState, TaskFilter};
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::submit::SubmitOptions;

@@ -4,7 +4,6 @@
 //! saves the statements and tells the scheduler.
 
 mod breakage;
-pub(crate) mod driver;
 pub mod invitations;
 mod leave;
 pub mod operations;

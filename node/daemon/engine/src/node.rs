@@ -4,7 +4,6 @@
 //! nor the command line.
 
 mod allowed;
-pub mod api;
 mod boot;
 mod command;
 mod disk_notes;
@@ -15,14 +14,15 @@ mod hooks;
 mod local_device;
 mod multicast;
 mod own_files;
-mod permissions;
+pub(crate) mod permissions;
+mod preparer;
 mod start;
 mod streams;
-pub(crate) mod subsystems;
 mod types;
+mod wiring;
 mod worker_handlers;
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 pub use crate::operations::ClusterOperations;
 pub use allowed::check_allowed;
 pub use error::NodeError;

@@ -3,7 +3,7 @@
 pub(crate) mod driver;
 mod troubles;
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_base::outgoing::PostResponse;
 use rc_node_config::NodeConfig;
 use rc_node_device::identity::{NOTIFICATIONS_FILE, read_private, write_private};

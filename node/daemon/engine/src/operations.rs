@@ -20,9 +20,9 @@ pub(crate) mod task_list;
 
 pub use submit::SubmitOptions;
 
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
-use crate::schedules::driver::ScheduleSignals;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
+use crate::handle::local_schedules::ScheduleSignals;
 use known_devices::DeviceCache;
 use rc_node_store::blobs::StoreLimits;
 use registered::ModuleLookup;

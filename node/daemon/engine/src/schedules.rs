@@ -1,6 +1,5 @@
 //! Stores, lists, pauses, runs and removes schedules.
 
-pub mod driver;
 mod log;
 mod runner;
 mod runs;
@@ -10,7 +9,7 @@ mod work;
 pub(crate) use work::scheduled_requests;
 
 use crate::catalog::take_entry;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::volumes::revision::ScheduleRevision;
@@ -275,7 +274,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     async fn hears_nobody(&self) -> bool {
         match self.node().driver_handle() {
-            Some(node) => node.hears_nobody().await,
+            Some(node) => node.driver().hears_nobody().await,
             None => false,
         }
     }

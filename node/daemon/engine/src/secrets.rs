@@ -8,14 +8,15 @@ pub(crate) mod operations;
 
 pub(crate) use check::ApprovalError;
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::software::peers::trust;
 use rc_node_model::capabilities::SECRETS_CAPABILITY;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, SECRET_KEPT_AS};
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::DriverError;
 use rc_node_model::secrets::SECRET_PREFIX;
-use rc_node_secrets::{DeviceIdentity, SecretContent, SecretHead, SecretVault, SecretVersion};
+use rc_node_secrets::{DeviceIdentity, DeviceKey, SecretContent, SecretHead, SecretVault, SecretVersion};
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_scheduler::{Capacity, DeviceId};
@@ -178,7 +179,7 @@ pub(crate) async fn adopt(node: &NodeHandle, version: SecretVersion) -> Result<b
     let vault = Arc::clone(&node.secrets().vault);
     let is_adopted = tokio::task::spawn_blocking(move || vault.adopt(&version)).await.unwrap_or(false);
     if is_adopted {
-        node.publish_capacity().await?;
+        node.driver().publish_capacity().await?;
     }
     Ok(is_adopted)
 }
@@ -241,4 +242,14 @@ pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn Peer
         Ok(done.map_err(|problem| problem.detail))
     };
     PROTOCOL.serve(peer, stream, answer).await;
+}
+
+impl NodeHandle {
+    /// The public keys of this device and of all devices that it has met, including offline devices and former members.
+    pub(crate) async fn device_keys(&self) -> Result<BTreeMap<DeviceId, DeviceKey>, DriverError> {
+        let met = self.query(|driver| Vec::from_iter(driver.links.peers().identities().filter_map(DeviceKey::of_peer)));
+        let mut keys = met.await?;
+        keys.push(self.secrets().identity().key());
+        Ok(keys.into_iter().map(|key| (key.id(), key)).collect())
+    }
 }

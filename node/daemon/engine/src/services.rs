@@ -13,11 +13,11 @@ mod view;
 pub(crate) use connect::connect_commands;
 pub(crate) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
-pub(crate) use stopping::stop_wait;
+pub(crate) use stopping::stop_grace;
 
 use crate::catalog::take_entry;
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::volumes::StandingUser;
 use crate::volumes::revision::ServiceRevision;

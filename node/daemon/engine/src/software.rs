@@ -115,6 +115,8 @@ pub(crate) struct SoftwareSignals {
     changed_at: Mutex<Option<Instant>>,
     /// The start and the end of the installations since the node started, by the id of the lock.
     installations: Mutex<BTreeMap<String, [u64; 2]>>,
+    /// The software that this device's record lists.
+    offer: Mutex<SoftwareOffer>,
 }
 
 /// The part of a device's record that is about software.
@@ -215,7 +217,7 @@ impl SoftwareProvisioner {
 }
 
 /// Has software installed for waiting tasks, and keeps this device's record current. Dropping it ends all jobs.
-pub(crate) async fn run(node: crate::driver::NodeHandle) {
+pub(crate) async fn run(node: crate::handle::NodeHandle) {
     let _jobs = node.software().jobs.stop_on_drop();
     #[cfg(unix)]
     tokio::select! {
@@ -230,6 +232,19 @@ impl SoftwareSignals {
     /// When this device has installed a lock, in milliseconds since 1970.
     pub(crate) fn installation(&self, id: &str) -> Option<[u64; 2]> {
         locked(&self.installations).get(id).copied()
+    }
+
+    /// Replaces the software that the next record lists. Returns whether the offer has changed.
+    pub(crate) fn set_offer(&self, offer: SoftwareOffer) -> bool {
+        let mut current = locked(&self.offer);
+        let has_changed = *current != offer;
+        *current = offer;
+        has_changed
+    }
+
+    /// Writes the offer into this device's record.
+    pub(crate) fn apply_offer(&self, capacity: &mut Capacity) {
+        locked(&self.offer).apply(capacity);
     }
 
     /// A task that names software was submitted or retried.
@@ -250,7 +265,7 @@ impl SoftwareSignals {
 
 impl SoftwareOffer {
     /// Replaces the words about software in a record. A device that has withdrawn the permission offers nothing.
-    pub(crate) fn apply(&self, capacity: &mut Capacity) {
+    fn apply(&self, capacity: &mut Capacity) {
         capacity.permissions.retain(|name| !name.starts_with(Capacity::SOFTWARE_PREFIX));
         capacity.notes.retain(|name, _| name != PLATFORM_NOTE && !name.starts_with(Capacity::SOFTWARE_PREFIX));
         if capacity.permissions.contains(Capacity::SOFTWARE_PERMISSION) {

@@ -9,5 +9,5 @@
 mod ask;
 mod exchange;
 
+pub(crate) use exchange::StatsCollector;
 pub use exchange::fuzz_decode;
-pub(crate) use exchange::{EndedTasks, StatsCollector};

@@ -6,11 +6,13 @@ pub(crate) mod revision;
 
 pub(crate) use operations::StandingUser;
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
+use crate::services::driver::ServiceIndex;
 use crate::services::driver::records;
-use crate::software::driver::record_of;
 use crate::software::peers::trust;
 use async_trait::async_trait;
+use rc_node_driver::hooks::TaskObserver;
+use rc_node_driver::report::record_of;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_set_aside;
 use rc_node_model::reports::DriverError;
@@ -19,6 +21,7 @@ use rc_node_model::task_types::volume::{VolumeUse, short_hash, volume_settings};
 use rc_node_notify::TroubleReport;
 use rc_node_streams::network::PeerStream;
 use rc_node_volumes::{ClusterPicture, VolumeDemand, VolumeEvent, VolumeHost, VolumeRegistry};
+use rc_scheduler::TaskId;
 use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::{could_run, has_software};
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, is_full_for, volume_permission, without_volume};
@@ -68,7 +71,7 @@ impl VolumeHost for VolumeNode {
                 driver.catch_up(rc_node_base::clock::now().mono);
                 let view = driver.core.view();
                 // After a failed update, the replica that counts is not that of the latest command.
-                for spec in driver.tasks.services.wanted_replicas(view) {
+                for spec in driver.tasks.observers.get::<ServiceIndex>().wanted_replicas(view) {
                     let name = volume_permission(spec).and_then(|name| name.strip_prefix(VOLUME_PREFIX));
                     if let Some(demand) = name.and_then(|name| demands.get_mut(name))
                         && !(demand.is_service && awaits_software(view, spec))
@@ -148,6 +151,15 @@ pub(crate) async fn run(node: NodeHandle) {
 pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn PeerStream>) {
     if [peer, node.software().me()].into_iter().all(trust(&node)) {
         node.volumes().serve(&node.volume_host(), peer, stream).await;
+    }
+}
+
+/// Tells the registry when an attempt has ended, which may have used a volume.
+pub(crate) struct VolumeObserver(pub(crate) VolumeRegistry);
+
+impl TaskObserver for VolumeObserver {
+    fn attempt_ended(&mut self, task: TaskId) {
+        self.0.attempt_ended(task);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::state::AppState;
 use axum::response::{IntoResponse, Response};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 
 /// An improved answer for a `problem` with this path, if there is one.

@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
-use rc_node_engine::driver::store_inline_files;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_driver::submit::inline_files::store_inline_files;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
@@ -76,7 +76,7 @@ pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Resu
     if let (Some(blob), Some(blobs), Some(outcome)) = (body_of(report), node.blobs(), &mut report.outcome) {
         let refs = BodyBlobs { body: None, ..BodyBlobs::of(&outcome.body) };
         let body = blobs.load(blob, blobs.payload_bytes_max().max(blob.bytes)).await.map_err(unreachable)?;
-        outcome.body = rc_node_engine::driver::with_blobs(&refs, &body);
+        outcome.body = rc_node_driver::attempts::conversion::with_blobs(&refs, &body);
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use percent_encoding::percent_decode_str;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 
 /// The API behind one of its listeners.

@@ -10,7 +10,7 @@ use crate::token::ApiToken;
 use futures_util::future::LocalBoxFuture;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_config::{DaemonConfig, HttpSetting};
-use rc_node_engine::driver::NodeHandle;
+use rc_node_engine::handle::NodeHandle;
 use rc_node_manual::ManualText;
 use std::path::Path;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::series::{STEP, SeriesSample};
 use super::state::AppState;
 use rc_node_base::clock;
-use rc_node_engine::metrics::MetricsReport;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
+use rc_node_telemetry::metrics::MetricsReport;
 use tokio::time::{Instant, MissedTickBehavior};
 
 impl<N: NodeApi> AppState<N> {

@@ -49,7 +49,7 @@ use axum::http::header;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_manual::ManualText;
 use rc_node_model::endpoint::RouteClass;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -208,7 +208,7 @@ mod tests {
         for (path, methods) in document["paths"].as_object().expect("paths") {
             declared.extend(methods.as_object().expect("methods").keys().map(|_| path.as_str()));
         }
-        let mut table = super::table::<rc_node_engine::driver::NodeHandle>();
+        let mut table = super::table::<rc_node_engine::handle::NodeHandle>();
         super::docs::register(&mut table, &rc_node_manual::CheckoutManual);
         let mut served = table.paths();
         declared.sort_unstable();

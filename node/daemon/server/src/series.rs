@@ -3,9 +3,9 @@
 
 use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::locks::locked;
-use rc_node_engine::metrics::MetricsReport;
 use rc_node_model::api::{DeviceSeriesView, MeasureView, SeriesView};
 use rc_node_model::reports::{NodeStatus, PeerReport};
+use rc_node_telemetry::metrics::MetricsReport;
 use rc_scheduler::{DeviceId, Status};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard};

@@ -4,7 +4,7 @@ use super::bridge::TaskBridge;
 use super::page::WebPage;
 use super::series::MetricSeries;
 use rc_node_config::PageReach;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_engine::operations::ClusterOperations;
 use std::net::SocketAddr;
 use std::ops::Deref;

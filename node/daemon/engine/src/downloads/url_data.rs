@@ -1,11 +1,12 @@
 //! Replaces the URLs in the `data` of a command by blobs on this disk, before its attempt starts.
 
-use super::{DownloadError, DownloadProgress, JobStart, UrlDownloader, WantedUrl};
-use crate::driver::attempts;
-use crate::driver::blob_staging::{failed, waiting_for};
-use crate::driver::placeholders::PayloadError;
+use super::{DownloadError, JobStart, UrlDownloader, WantedUrl};
 use crate::secrets::ApprovalError;
 use rc_node_base::text::mentions;
+use rc_node_driver::attempts::blob_staging::{failed, waiting_for};
+use rc_node_driver::attempts::conversion;
+use rc_node_driver::attempts::preparation::{DownloadProgress, PayloadError};
+use rc_node_driver::hooks::PreparationFailure;
 use rc_node_handler::TaskPermission;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{BEGAN_LABEL, NOTICE_VARIABLE};
@@ -37,6 +38,25 @@ pub(crate) struct UrlTransfers<'a> {
     pub(crate) current: &'a watch::Sender<Option<BlobHash>>,
     /// The download that the attempt waits for.
     pub(crate) progress: &'a watch::Sender<Option<DownloadProgress>>,
+}
+
+/// A URL that cannot be downloaded.
+#[derive(Debug)]
+struct FailedDownload {
+    error: DownloadError,
+    /// The devices that have reported that they cannot download it either.
+    unable: Vec<DeviceId>,
+}
+
+impl PreparationFailure for FailedDownload {
+    fn into_outcome(self: Box<Self>, view: SchedulerView<'_>) -> AttemptOutcome {
+        not_downloaded(view, self.error, &self.unable)
+    }
+}
+
+/// Whether the `data` of an attempt may name URLs. Does not parse the payload.
+pub(crate) fn may_have_urls(start: &StartAttempt) -> bool {
+    start.spec.required_permissions.contains(Capacity::DATA_CAPABILITY) && mentions(&start.payload, b"\"data\"")
 }
 
 /// The time since which a server must have confirmed the content of an attempt's URLs.
@@ -82,7 +102,7 @@ impl UrlTransfers<'_> {
             let approval = TaskApproval::of(spec).unwrap_or_default();
             let value =
                 approval.proofs.get(name).and_then(|proof| self.vault.release(name, &approval.digest, proof).ok());
-            value.ok_or(PayloadError::Approval(ApprovalError::Refused("the task may not use the secret of its URL")))
+            value.ok_or(ApprovalError::Refused("the task may not use the secret of its URL"))
         };
         let token = url_setting(&url, "secret").map(release).transpose()?;
         Ok(self.downloads.wanted(url, token, self.job).await)
@@ -97,7 +117,8 @@ impl UrlTransfers<'_> {
         let report = |progress| _ = self.progress.send_replace(Some(progress));
         let url = without_login(&wanted.url);
         let failed = |DownloadError { class, message, .. }, unable| {
-            PayloadError::Download(DownloadError::new(class, format!("cannot download {url}: {message}")), unable)
+            let error = DownloadError::new(class, format!("cannot download {url}: {message}"));
+            PayloadError::Preparer(Box::new(FailedDownload { error, unable }))
         };
         for _ in 0..ROUNDS_MAX {
             let mut unable = Vec::new();
@@ -137,7 +158,7 @@ impl UrlTransfers<'_> {
 
 /// The outcome of an attempt whose data was not downloaded. The task waits if a device that may download is away:
 /// it has not said that it is `unable`. One that has just died may still count as online.
-pub(crate) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError, unable: &[DeviceId]) -> AttemptOutcome {
+fn not_downloaded(view: SchedulerView<'_>, error: DownloadError, unable: &[DeviceId]) -> AttemptOutcome {
     let may_download = |record: &DeviceRecord| {
         let needed = [TaskPermission::NetworkAccess.as_str(), Capacity::DATA_CAPABILITY];
         needed.into_iter().all(|permission| record.capacity.permissions.contains(permission))
@@ -148,5 +169,5 @@ pub(crate) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError, unab
         return waiting_for(view, &away, "which no online device may download");
     }
     let fault = error.is_of_device().then_some(DeviceFault::Unable);
-    attempts::marked(failed(attempts::class(error.class), error.message), fault.map(Into::into), false)
+    conversion::marked(failed(conversion::class(error.class), error.message), fault.map(Into::into), false)
 }

@@ -1,6 +1,7 @@
 //! The messages about downloads. A stream carries one request, and one or more states as its answer; each is a short
 //! frame of JSON.
 
+use rc_node_driver::attempts::preparation::DownloadProgress;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};
@@ -84,14 +85,6 @@ impl WantedUrl {
     pub(super) fn accepts(&self, content: &UrlContent) -> bool {
         content.checked >= self.since
     }
-}
-
-/// The part of a download that has arrived.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct DownloadProgress {
-    pub(crate) bytes_done: u64,
-    /// The whole length, if the server has told it.
-    pub(crate) bytes: Option<u64>,
 }
 
 /// The state of one URL on one device.

@@ -1,6 +1,6 @@
 //! Makes one trouble of a cause and its effects: of an offline device or an unavailable volume and all that waits for it.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{TroubleKind, TroubleView};
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission};

@@ -8,6 +8,8 @@ use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::{boxed, clock};
+use rc_node_driver::handle::answer::answer;
+use rc_node_driver::handle::weak_handle::WeakHandle;
 use rc_node_model::routes::NearbyView;
 use rc_node_model::routes::PortReachability;
 use rc_node_streams::network::{self, PeerStream, device_id};
@@ -357,6 +359,18 @@ fn socket(address: &Multiaddr) -> Option<SocketAddr> {
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     PROTOCOL.request.read_json::<CheckupRequest, _>(stream).await?;
     PROTOCOL.answer.read_json::<CheckupReply, _>(stream).await.map(drop)
+}
+
+#[async_trait::async_trait]
+impl MemberLookup for WeakHandle {
+    async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
+        let peers = self.call(|driver, to| answer(to, Ok(driver.peers()))).await.ok()?;
+        Some(peers.iter().any(|peer| peer.id == device && peer.twins))
+    }
+
+    async fn has_met_member(&self) -> bool {
+        self.read(|view| view.members().iter().any(|member| member.device != view.me())).await.unwrap_or(true)
+    }
 }
 
 #[cfg(test)]

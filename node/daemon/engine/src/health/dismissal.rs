@@ -2,8 +2,8 @@
 //! follows from the latest failure, so another failure raises the alarm again.
 
 use super::tasks::{ended_ms, failed_tasks, groups};
+use crate::handle::NodeApi;
 use crate::jobs::{job_of, never_run};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;
 use rc_node_model::problem::ApiProblem;

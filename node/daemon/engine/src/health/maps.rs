@@ -1,8 +1,8 @@
 //! Judges the jobs of `map` by their files. A task that has completed says nothing about whether its result is written.
 
 use super::tasks::short;
+use crate::handle::NodeApi;
 use crate::jobs::{MapJob, as_map_job, job_of};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchView, TroubleKind, TroubleSeverity, TroubleView};
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;

@@ -3,8 +3,8 @@
 
 use super::dismissal::is_dismissed;
 use super::maps;
+use crate::handle::NodeApi;
 use crate::jobs::as_map_job;
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;

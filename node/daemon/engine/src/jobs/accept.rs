@@ -4,7 +4,7 @@ use super::each_device::spread;
 use super::large::LargeBatchWriter;
 use super::submission::{BatchTaskCounter, PlaceError, answer, is_barrier, place_in, refusal};
 use super::unfit::RequirementGroups;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use crate::operations::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};

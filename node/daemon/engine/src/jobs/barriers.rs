@@ -2,7 +2,7 @@
 //! know of.
 
 use super::MapJob;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_model::api::is_bad_end;

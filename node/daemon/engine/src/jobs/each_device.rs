@@ -1,11 +1,11 @@
 //! Turns a task of a batch or flow that runs on each device into one task for each of them.
 
-use crate::driver::restart_drain::is_restart;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use crate::software::added::{SoftwareAddition, as_typed};
 use rc_node_base::clock;
+use rc_node_driver::handle::restart_drain::is_restart;
 use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{CodedReason, ReasonKind};

@@ -1,7 +1,7 @@
 //! Submits flows as batches, and shows the state of their tasks.
 
 use super::{BatchState, TaskFilter, accept_batch, views};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::known_devices::KnownDevices;

@@ -1,7 +1,7 @@
 //! Batches that exist only as a note: single tasks that name the same `batch_id`, as Retire-Cluster's programs submit
 //! them. They are counted like a batch, among the newest tasks.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchHead, BatchTaskView, BatchView, DeviceNames, TaskView, input, noted_batch, shorten};

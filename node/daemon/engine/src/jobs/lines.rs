@@ -5,7 +5,7 @@ use super::accept::accept_batch;
 use super::large::LargeBatchWriter;
 use super::parts::PART_BYTES;
 use super::submission::BatchTaskCounter;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::submit::SubmitOptions;
 use bytes::Bytes;

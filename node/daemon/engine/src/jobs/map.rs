@@ -8,7 +8,7 @@ pub(crate) use retries::first_run_of;
 use super::parts::never_run;
 use super::state::{BatchState, TaskFilter, is_open};
 use super::{cancel_all, done_to, job_of, rows_of};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::task_list::open_statuses;

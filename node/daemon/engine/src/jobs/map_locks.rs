@@ -2,7 +2,7 @@
 
 use super::MapJob;
 use super::state::BatchState;
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_base::file_lock::FileLock;
 use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION, MapProgress};

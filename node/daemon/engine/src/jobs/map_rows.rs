@@ -1,7 +1,7 @@
 //! Finds the commands that the process of a `map` has submitted one by one. Only their labels tell their places.
 
 use super::state::TaskFilter;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_model::map_job::NUMBER_LABEL;

@@ -1,14 +1,14 @@
 //! Lists what users have started, with one row for each job however many tasks it has, and finds the tasks of a job.
 
 use super::{BatchState, MapJob, TaskFilter, as_map_job};
-use crate::driver::private_output::hides_errors;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;
 use rc_node_base::clock;
 use rc_node_base::text::mentions;
+use rc_node_driver::attempts::private_output::hides_errors;
 use rc_node_model::api::{DeviceNames, JobOverview, JobView, TaskView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
 use rc_node_model::map_job::job_of_batch;

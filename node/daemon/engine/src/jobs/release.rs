@@ -3,8 +3,8 @@
 
 use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::accept::devices_up;
 use crate::operations::concurrently::each;

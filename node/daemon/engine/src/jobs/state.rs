@@ -1,7 +1,7 @@
 //! Collects the state of a batch from all devices. Joins the parts of a large batch, and sets barriers aside.
 
 use super::parts::{LargeBatchManifest, PartSize};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use futures_util::{StreamExt, stream};

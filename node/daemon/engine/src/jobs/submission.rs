@@ -1,10 +1,10 @@
 //! The steps that every batch takes when it is submitted, whatever its size: options, keys, places, and the answer.
 
 use super::unfit::{RequirementGroups, unfit};
-use crate::driver::AcceptedTasks;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::accept::devices_up;
+use rc_node_driver::handle::pending::AcceptedTasks;
 use rc_node_model::api::{BatchAccepted, BatchHead, DeviceNames, InvalidRequest, TaskRequest};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;

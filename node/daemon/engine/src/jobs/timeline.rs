@@ -4,12 +4,12 @@ use super::as_map_job;
 use super::job_slots::JobDemands;
 use super::overview::sample;
 use crate::aliases::REPEATED_GROUP;
-use crate::driver::attempt_phases::AttemptPhases;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_base::clock;
+use rc_node_driver::attempts::attempt_phases::AttemptPhases;
 use rc_node_model::api::{
     DeviceNames, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView, extra_name,
 };

@@ -1,9 +1,9 @@
 //! Finds tasks of a new batch that no device can run now. Tasks with the same requirements are checked once, so that
 //! ten thousand equal tasks cost one check.
 
-use crate::driver::restart_drain::fits_after_restart;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
+use rc_node_driver::handle::restart_drain::fits_after_restart;
 use rc_node_model::api::UnfitView;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::software_notes::software_wait;

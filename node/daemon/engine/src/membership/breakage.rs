@@ -1,7 +1,7 @@
 //! Finds the schedules, services and secrets that a removal would break: it compares the devices that could run their
 //! tasks before and after. Offline devices count, because they may come back.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::listed_devices::ListedDevices;

@@ -3,13 +3,15 @@
 //! To leave, this device accepts no more work, waits for what it runs, and hands its records over to the others. The
 //! files of its membership are removed after the node has stopped (`identity::leave`).
 
-use crate::driver::blob_replicas::{departed, replica_hosts};
-use crate::driver::handle::NodeHandle;
-use crate::driver::task_blobs::unnamed_inputs;
+use crate::handle::NodeHandle;
+use crate::services::driver::immovable_replicas;
 use futures_util::stream::{self, StreamExt};
+use rc_node_driver::event_loop::state::Driver;
+use rc_node_driver::submit::blob_replicas::{departed, replica_hosts};
+use rc_node_driver::tasks::task_blobs::unnamed_inputs;
 use rc_node_model::reports::{DriverError, LeaveProgress};
 use rc_node_store::blobs::BlobHandover;
-use rc_scheduler::DeviceId;
+use rc_scheduler::{DeviceId, Liveness, PeerSnapshot, SchedulerView};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -30,7 +32,7 @@ impl NodeHandle {
     pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
         let own_volumes = async || if force { Vec::new() } else { self.volumes().only_here(&self.volume_host()).await };
         let has_obstacle = own_volumes().await.iter().any(|(_, may_pass_on)| !may_pass_on);
-        let mut leaving = self.query(move |driver| driver.leave(force, has_obstacle)).await?;
+        let mut leaving = self.query(move |driver| advance_leaving(driver, force, has_obstacle)).await?;
 
         // One may have arrived meanwhile.
         let volumes = own_volumes().await;
@@ -70,7 +72,7 @@ impl NodeHandle {
                 let blob = [handover.blob];
                 let copying = blobs.copying(&blob);
                 let holders = blobs.replicate_among(&blob, handover.copies, handover.candidates, copying.time).await;
-                is_only_here &= self.share_records(&handover.tasks, &holders).await.is_empty();
+                is_only_here &= self.driver().share_records(&handover.tasks, &holders).await.is_empty();
             }
             usize::from(is_only_here)
         };
@@ -86,4 +88,49 @@ impl NodeHandle {
         }
         Ok(left)
     }
+}
+
+/// Begins or continues to leave the cluster. The device first takes no new tasks, and stops storing records for others
+/// once its running tasks have ended, or at once with `force`.
+///
+/// Without `force`, leaving does not begin if the caller has found an obstacle, or if no online device can take the
+/// tasks that only this device stores.
+fn advance_leaving(driver: &mut Driver, force: bool, has_obstacle: bool) -> LeaveProgress {
+    let view = driver.core.view();
+    let me = view.me();
+    let others = view.members().present().filter(|device| *device != me).count();
+    let online = view.peers().filter(|peer| can_take_over_records(view, peer)).count();
+    let tasks_only_here = view.only_here();
+
+    let can_begin = force || (!has_obstacle && (online > 0 || tasks_only_here == 0));
+    if !driver.membership.is_leaving() && can_begin {
+        driver.membership.begin_leaving();
+        // `update_capacity` now finds the device leaving, and blocks all new work.
+        driver.update_capacity(driver.capacity.current().clone());
+    }
+
+    let own = driver.core.view().own();
+    // A service's replica that no other device could run ends only with the node, so it is not waited for.
+    let running = ((own.active_tasks + own.queued_tasks) as usize).saturating_sub(immovable_replicas(driver));
+    if driver.membership.is_leaving() && (running == 0 || force) {
+        driver.store_for_others(false);
+    }
+
+    LeaveProgress {
+        id: me,
+        has_begun: driver.membership.is_leaving(),
+        others,
+        online,
+        running,
+        // Counted again, because the steps above may have changed the number. A record that is on disk but not in
+        // memory counts as stored nowhere else until the other devices have been asked about it.
+        tasks_only_here: driver.core.view().only_here(),
+        blobs_only_here: 0,
+        refused: None,
+    }
+}
+
+/// Whether a peer is online and stores records for others. A device that was removed and came back does not.
+fn can_take_over_records(view: SchedulerView<'_>, peer: &PeerSnapshot<'_>) -> bool {
+    peer.liveness == Liveness::Online && view.members().replica_hosts().any(|device| device == peer.device)
 }

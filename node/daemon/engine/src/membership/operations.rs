@@ -2,7 +2,7 @@
 
 use super::invitations::InvitationIssuer;
 use super::{MembershipError, MembershipRegistrar, PropagationStatus};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
 use rc_node_base::names::spaced;

@@ -1,6 +1,7 @@
 //! Finds the tasks that a device queued after it was revoked. They arrive through devices that had not heard of the
 //! revocation, and are cancelled instead of dropped: their owner sees them, and can retry one that was honest.
 
+use rc_node_driver::hooks::TaskVeto;
 use rc_node_model::catalog::{
     LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS, ScheduleKind, ScheduleSpec,
 };
@@ -57,17 +58,15 @@ fn is_open(view: SchedulerView<'_>, task: TaskId) -> bool {
     view.record(task).map(|record| record.resolve()).is_some_and(|it| it.settled.is_none() && !it.cancel_asked)
 }
 
-impl RevokedWork {
-    /// Takes the number of the last task that counts for each revoked device.
-    pub(crate) fn set_cutoffs(&mut self, cutoffs: BTreeMap<DeviceId, u64>, view: SchedulerView<'_>) {
+impl TaskVeto for RevokedWork {
+    fn set_cutoffs(&mut self, cutoffs: BTreeMap<DeviceId, u64>, view: SchedulerView<'_>) {
         if cutoffs != self.cutoffs {
             self.cutoffs = cutoffs;
             self.unchecked.extend(view.tasks());
         }
     }
 
-    /// A fact is about to be stored.
-    pub(crate) fn note(&mut self, task: TaskId, fact: &Fact) {
+    fn note(&mut self, task: TaskId, fact: &Fact) {
         let by = match fact {
             Fact::Submitted(submitted) => submitted.by,
             Fact::Reopened(reopened) => reopened.by,
@@ -80,7 +79,7 @@ impl RevokedWork {
 
     /// Whether only revoked devices have asked for a task, after their cutoffs. A retry has no number, so a revoked
     /// device's retry of its own task counts as late.
-    pub(crate) fn bars(&self, view: SchedulerView<'_>, task: TaskId) -> bool {
+    fn bars(&self, view: SchedulerView<'_>, task: TaskId) -> bool {
         if self.cutoffs.is_empty() {
             return false;
         }
@@ -104,7 +103,7 @@ impl RevokedWork {
 
     /// Takes out the open tasks that are barred, with those that any device has submitted for a barred schedule,
     /// service or large batch.
-    pub(crate) fn take_barred(&mut self, view: SchedulerView<'_>) -> BTreeSet<TaskId> {
+    fn take_barred(&mut self, view: SchedulerView<'_>) -> BTreeSet<TaskId> {
         let mut barred = std::mem::take(&mut self.unchecked);
         barred.retain(|task| self.bars(view, *task) && is_open(view, *task));
         let origins: Vec<_> = barred.iter().filter_map(|task| TaskOrigin::stored_by(view.spec(*task)?)).collect();

@@ -3,10 +3,10 @@
 //!
 //! A request is a [`RosterQuery`], the answer a [`RosterReply`]. Older versions close the stream.
 
-use crate::driver::handle::NodeHandle;
-use crate::driver::state::Driver;
+use crate::handle::NodeHandle;
 use data_encoding::BASE64;
 use futures_util::future::join_all;
+use rc_node_driver::event_loop::state::Driver;
 use rc_node_model::reports::DriverError;
 use rc_node_streams::network::PeerStream;
 use rc_node_streams::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
@@ -76,19 +76,17 @@ fn raise(numbers: &mut BTreeMap<DeviceId, u64>, seen: impl IntoIterator<Item = (
     }
 }
 
-impl Driver {
-    fn online(&self) -> (NetworkClient, Vec<DeviceId>) {
-        let online = self.core.view().peers().filter(|peer| peer.liveness == Liveness::Online);
-        (self.links.client().clone(), online.map(|peer| peer.device).collect())
-    }
+fn online_peers(driver: &Driver) -> (NetworkClient, Vec<DeviceId>) {
+    let online = driver.core.view().peers().filter(|peer| peer.liveness == Liveness::Online);
+    (driver.links.client().clone(), online.map(|peer| peer.device).collect())
+}
 
-    /// The listed members without a record. One that is online sends its own.
-    fn nameless(&self) -> Vec<DeviceId> {
-        let view = self.core.view();
-        let is_listed = |device| !view.members().has_left(device) || self.membership.waits(device);
-        let unmet = view.peers().filter(|peer| peer.record.is_none() && peer.liveness != Liveness::Online);
-        unmet.map(|peer| peer.device).filter(|device| is_listed(*device)).take(RECORDS_MAX).collect()
-    }
+/// The listed members without a record. One that is online sends its own.
+fn nameless(driver: &Driver) -> Vec<DeviceId> {
+    let view = driver.core.view();
+    let is_listed = |device| !view.members().has_left(device) || driver.membership.waits(device);
+    let unmet = view.peers().filter(|peer| peer.record.is_none() && peer.liveness != Liveness::Online);
+    unmet.map(|peer| peer.device).filter(|device| is_listed(*device)).take(RECORDS_MAX).collect()
 }
 
 impl NodeHandle {
@@ -107,7 +105,7 @@ impl NodeHandle {
     /// Asks `count` online devices, from the one at `first` on, for the records that this device lacks. Returns whether
     /// it has asked any.
     pub(crate) async fn fetch_names(&self, first: usize, count: usize) -> Result<bool, DriverError> {
-        let ((client, online), records_of) = self.query(|driver| (driver.online(), driver.nameless())).await?;
+        let ((client, online), records_of) = self.query(|driver| (online_peers(driver), nameless(driver))).await?;
         if records_of.is_empty() || online.is_empty() {
             return Ok(false);
         }
@@ -130,7 +128,7 @@ impl NodeHandle {
     /// The highest number among the tasks that each of these devices accepted, as far as the other online devices know.
     pub(crate) async fn last_numbers(&self, of: Vec<DeviceId>) -> Result<BTreeMap<DeviceId, u64>, DriverError> {
         let own = RosterQuery { numbers_of: of.clone(), ..RosterQuery::default() };
-        let here = move |driver: &mut Driver| (driver.online(), RosterReply::to(&own, driver.core.view()));
+        let here = move |driver: &mut Driver| (online_peers(driver), RosterReply::to(&own, driver.core.view()));
         let ((client, mut online), here) = self.query(here).await?;
         online.retain(|device| !of.contains(device));
 
@@ -150,7 +148,7 @@ impl NodeHandle {
         if !is_complete {
             // Older versions list their newest open tasks.
             let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
-            let listed = self.command(UserCommand::List { limit: u32::MAX, which }, |_, reply| match reply {
+            let listed = self.driver().command(UserCommand::List { limit: u32::MAX, which }, |_, reply| match reply {
                 CommandReply::Tasks { tasks, .. } => Ok(tasks),
                 _ => Ok(Vec::new()),
             });

@@ -2,15 +2,15 @@
 
 use super::error::NodeError;
 use crate::aliases::AliasIndex;
-use crate::driver::ports::PORTS_CELL;
-use crate::driver::{
-    CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, decode_addresses, decode_clock, decode_member,
-    decode_peer, decode_purged, decode_record, decode_version, task_blobs,
-};
-use crate::membership::driver::belongs;
 use crate::notifications::driver::ALERT_CELL;
 use rc_node_base::clock;
 use rc_node_device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
+use rc_node_driver::disk::device_records::DEVICE_CELL;
+use rc_node_driver::disk::keys::{CLOCK_CELL, PURGED_CELL, decode_clock, decode_member, decode_purged, decode_record};
+use rc_node_driver::network::own_membership::belongs;
+use rc_node_driver::network::peers::{PEER_CELL, VERSION_CELL, decode_addresses, decode_peer, decode_version};
+use rc_node_driver::network::ports::PORTS_CELL;
+use rc_node_driver::tasks::task_blobs;
 use rc_node_store::blobs::TaskBlobs;
 use rc_node_store::storage::{
     DamageKind, DurableCounter, LogStore, RecoveryReport, StorageOpenError, StorageOptions, WriteBatch,

@@ -1,6 +1,6 @@
 //! Reports events of tasks to a program that embeds a node.
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_base::boxed;
 use rc_node_config::TaskHooks;
 use rc_node_model::reports::DriverError;

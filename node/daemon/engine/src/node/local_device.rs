@@ -6,11 +6,9 @@ use super::error::NodeError;
 use super::handler_factory::{GrantedHandlers, HandlerFactory, HandlerHubs, HandlerParts};
 use super::permissions::LivePermissions;
 use super::types::{self};
-use crate::driver::{
-    CapacityUpdate, GrantedOffer, InternetProbe, LatestSample, OwnCapacity, OwnerSettings, PublishedCapacity,
-    SampleSignal, SamplingTask, first_capacity, watch_capacity,
-};
-use crate::software::SoftwareOffer;
+use super::wiring;
+use crate::handle::NodeSubsystems;
+use crate::work_dirs::WorkDirCleaner;
 use rc_node_base::locks::unpoisoned;
 use rc_node_base::{boxed, clock};
 use rc_node_config::NodeConfig;
@@ -18,11 +16,13 @@ use rc_node_device::capabilities::{DeviceSampler, SpeedMeter};
 use rc_node_device::identity::{IDENTITY_FILE, IdentityError, SECRETS_DIR};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
+use rc_node_driver::capacity::internet::InternetProbe;
+use rc_node_driver::capacity::own_capacity::OwnCapacity;
+use rc_node_driver::capacity::watch::{CapacityUpdate, SampleSignal, SamplingTask, first_capacity, watch_capacity};
+use rc_node_driver::capacity::{GrantedOffer, LatestSample, OwnerSettings, PublishedCapacity};
 use rc_node_sandbox::pin_thread;
 use rc_node_secrets::{DeviceIdentity, SecretVault};
 use rc_node_serve::ReplicaHub;
-use rc_node_store::blobs::BlobRepository;
-use rc_node_volumes::VolumeRegistry;
 use rc_p2p::Keypair;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
@@ -111,7 +111,7 @@ impl LocalDevice {
             internet,
             asks,
             warm,
-            kept,
+            cache: Arc::new(WorkDirCleaner(kept)),
             out,
         };
         let monitor = DeviceMonitor { watch, updates, first, published, alone, secrets, replicas };
@@ -126,26 +126,19 @@ impl LocalDevice {
 
 impl DeviceMonitor {
     /// Starts the task. Returns the driver's side of it, and the changes that it reports.
-    pub(crate) fn start(
-        self,
-        blobs: BlobRepository,
-        volumes: VolumeRegistry,
-        software: SoftwareOffer,
-    ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
+    pub(crate) fn start(self, subsystems: &NodeSubsystems) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
-        boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
-        (
-            OwnCapacity::new(
-                self.first,
-                self.published,
-                self.alone,
-                software,
-                self.secrets,
-                (self.replicas, volumes),
-                signal,
-            ),
-            self.updates,
-        )
+        subsystems.commands.kept.add_blob_cache(subsystems.blobs.evictor());
+        boxed::spawn(watch_capacity(self.watch, self.first.clone(), subsystems.blobs.clone()));
+
+        let mut first = self.first;
+        let software = subsystems.software.signals();
+        software.set_offer(subsystems.software.offer());
+        software.apply_offer(&mut first);
+        crate::secrets::offer(&self.secrets, &mut first);
+
+        let additions = wiring::capacity_additions(subsystems);
+        (OwnCapacity::new(first, self.published, self.alone, additions, signal), self.updates)
     }
 }
 

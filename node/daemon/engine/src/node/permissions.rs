@@ -2,9 +2,10 @@
 //! the command line writes the configuration.
 
 use super::handler_factory::{GrantedHandlers, HandlerFactory};
-use crate::driver::{GrantChange, NodeHandle};
+use crate::handle::NodeHandle;
 use rc_node_base::boxed;
 use rc_node_config::NodeConfig;
+use rc_node_driver::capacity::watch::GrantChange;
 use rc_node_handler::TaskPermission;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::problem::ApiProblem;

@@ -4,38 +4,53 @@ use super::StartOptions;
 use super::boot::{self, RestoredNode};
 use super::error::NodeError;
 use super::local_device::LocalDevice;
-use super::subsystems::NodeSubsystems;
-use super::{multicast, streams};
+use super::preparer::NodePreparer;
+use super::{multicast, streams, wiring};
 use crate::aliases::AliasFinder;
 use crate::downloads::UrlDownloader;
-use crate::driver::ports::ListenPorts;
-use crate::driver::{
-    BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
-    PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
-};
 use crate::examine::CommandAccess;
+use crate::handle::NodeHandle;
+use crate::handle::NodeSubsystems;
 use crate::health::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
-use crate::membership::driver::OwnMembership;
 use crate::membership::invitations::InvitationIssuer;
+use crate::membership::revoked_work::RevokedWork;
 use crate::notifications::NodeNotifier;
+use crate::notifications::driver::NotifierSink;
+use crate::operations::earlier_releases::is_before_0_3;
 use crate::secrets::SecretDistributor;
-use crate::services::driver::ServiceIndex;
+use crate::services::stop_grace;
 use crate::software::SoftwareProvisioner;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
-use crate::telemetry::otlp::SpanExporter;
 use rc_node_base::boxed;
 use rc_node_checkpoint::{CheckpointRepository, NoteShelf};
 use rc_node_config::NodeConfig;
 use rc_node_device::identity;
 use rc_node_device::policy::OrderSender;
+use rc_node_driver::attempts::blob_staging::BlobStaging;
+use rc_node_driver::attempts::local_attempts::LocalAttempts;
+use rc_node_driver::disk::DiskWriter;
+use rc_node_driver::event_loop::boot_summary::BootSummary;
+use rc_node_driver::event_loop::run::{DriverLoop, EventSources};
+use rc_node_driver::event_loop::shutdown::ShutdownState;
+use rc_node_driver::event_loop::state::Driver;
+use rc_node_driver::event_loop::timed_scheduler::TimedScheduler;
+use rc_node_driver::handle::pending::PendingRequests;
+use rc_node_driver::network::links::PeerLinks;
+use rc_node_driver::network::own_membership::OwnMembership;
+use rc_node_driver::network::peers::PeerDirectory;
+use rc_node_driver::network::ports::ListenPorts;
+use rc_node_driver::submit::needs::read_needs;
+use rc_node_driver::tasks::task_index::TaskIndex;
+use rc_node_driver::telemetry::DriverTelemetry;
 use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
 use rc_node_runner::live::LiveFeeds;
 use rc_node_serve::ServiceForwarder;
 use rc_node_store::blobs::{BlobRepository, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
 use rc_node_streams::network::{PeerNetwork, ResumingNetwork, device_id};
+use rc_node_telemetry::otlp::SpanExporter;
 use rc_node_volumes::{VolumeRegistry, VolumeShelf};
 use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
@@ -86,7 +101,7 @@ pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> 
     let secret = identity::load_or_create_cluster(&config.data_dir)?;
     let keypair = identity::load_or_create(&config.data_dir)?;
     let id = device_id(&keypair.public().to_peer_id());
-    crate::telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
+    rc_node_telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
     let device = LocalDevice::prepare(config, options, &keypair, boot.durable.members.len() <= 1).await?;
 
     let mut seed = [0; 32];
@@ -108,11 +123,14 @@ pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> 
     let mut useless = take(&mut stored.alerts);
     useless.retain(|(name, end)| !notifier.restore_end(name, end));
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
-    let telemetry = DriverTelemetry::new(stored.core.view(), spans, notifier);
+    let telemetry = DriverTelemetry::new(stored.core.view(), spans, Box::new(NotifierSink(notifier)));
     let incoming = network.client.take_incoming();
     let client = network.client.clone();
     let (driver, sources) = build_driver(config, stored, device, network, &subsystems, telemetry)?;
-    let (driver, handle) = DriverLoop::new(driver, sources, subsystems.clone());
+    let (driver, handle) = DriverLoop::new(driver, sources, wiring::device_access(&subsystems));
+    wiring::connect_features(&subsystems, handle.weak());
+    let handle = NodeHandle::new(handle, subsystems.clone());
+
     if let Some(incoming) = incoming {
         boxed::spawn(streams::serve(incoming, client, subsystems, handle.detached()));
     }
@@ -284,20 +302,13 @@ fn build_driver(
     let blobs = Arc::new(subsystems.blobs.clone());
     let executor =
         TaskExecutor::with_blobs(device.handlers.registry, executor_limits(config), executor_tell, Some(blobs));
-    let (staging, staging_events) = BlobStaging::new(
-        subsystems.blobs.clone(),
-        subsystems.downloads.clone(),
-        Arc::clone(&subsystems.secrets),
-        device.hubs.kept,
-        subsystems.checkpoints.clone(),
-    );
+    let (staging, staging_events) = BlobStaging::new(subsystems.blobs.clone(), Box::new(NodePreparer::new(subsystems)));
 
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
-    let (capacity, capacity_events) =
-        device.monitor.start(subsystems.blobs.clone(), subsystems.volumes.clone(), subsystems.software.offer());
+    let (capacity, capacity_events) = device.monitor.start(subsystems);
 
     let sources = EventSources {
         disk: disk_events,
@@ -309,28 +320,19 @@ fn build_driver(
     };
 
     let peers = PeerDirectory::new(&stored.known, stored.versions, device.hubs.hosts);
-    let served = ServiceIndex::new(stored.core.view(), subsystems.forwarder.changes().clone());
+    let observers = wiring::task_observers(subsystems, stored.core.view());
     let driver = Driver {
         disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
-        attempts: LocalAttempts::new(
-            executor,
-            staging,
-            subsystems.live.clone(),
-            device.hubs.warm,
-            Arc::clone(subsystems.software.signals()),
-        ),
+        attempts: LocalAttempts::new(executor, staging, subsystems.live.clone(), device.hubs.warm, stop_grace),
         capacity,
-        membership: OwnMembership::new(subsystems.registrar.clone(), network.statements),
-        checkup: subsystems.checkup.clone(),
+        membership: OwnMembership::new(network.statements),
+        on_link_up: wiring::link_listener(subsystems),
+        device_changes: subsystems.forwarder.changes().clone(),
+        is_before_0_3,
         telemetry,
         requests: PendingRequests::default(),
-        tasks: TaskIndex::new(
-            stored.core.view(),
-            subsystems.aliases.clone(),
-            Arc::clone(subsystems.software.signals()),
-            served,
-        ),
+        tasks: TaskIndex::new(stored.core.view(), observers, Box::new(RevokedWork::default())),
         boot: BootSummary::new(stored.core.view(), stored.disk_found, stored.ran_least),
         shutdown: ShutdownState::default(),
         core: TimedScheduler::new(stored.core),

@@ -1,7 +1,7 @@
 //! Dispatches the streams that peers open, by their first byte. Does not know what they carry.
 
-use super::subsystems::NodeSubsystems;
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
+use crate::handle::NodeSubsystems;
 use crate::membership;
 use rc_node_base::boxed;
 use rc_node_device::policy::serve_order;

@@ -1,7 +1,8 @@
 //! Shows the notifier the ends of tasks, and which devices are there.
 
-use crate::driver::disk::DiskWriter;
-use crate::driver::handle::NodeHandle;
+use crate::handle::NodeHandle;
+use rc_node_driver::disk::DiskWriter;
+use rc_node_driver::hooks::AlertSink;
 use rc_node_model::reports::DriverError;
 use rc_node_notify::{DevicePresence, Notifier, TaskEnd, WatchedDevice};
 use rc_scheduler::{
@@ -13,8 +14,25 @@ use std::collections::BTreeMap;
 /// Prefix of the cells with the ends of tasks that the notifier has not dealt with.
 pub(crate) const ALERT_CELL: &str = "alert/";
 
+/// The notifier, as the driver sees it.
+pub(crate) struct NotifierSink(pub(crate) Notifier);
+
+impl AlertSink for NotifierSink {
+    fn note(&self, event: &SchedulerEvent, view: SchedulerView<'_>, disk: &mut DiskWriter) {
+        note(&self.0, event, view, disk);
+    }
+
+    fn tick(&self) {
+        self.0.tick();
+    }
+
+    fn dropped(&self) -> u64 {
+        self.0.dropped()
+    }
+}
+
 /// Passes an event on. An end is stored with the task's own, so that a restart between the two cannot lose it.
-pub(crate) fn note(notifier: &Notifier, event: &SchedulerEvent, view: SchedulerView<'_>, disk: &mut DiskWriter) {
+fn note(notifier: &Notifier, event: &SchedulerEvent, view: SchedulerView<'_>, disk: &mut DiskWriter) {
     let end = match *event {
         SchedulerEvent::Settled { task } | SchedulerEvent::Alert { task, .. } if may_be_well_elsewhere(task, view) => {
             None

@@ -1,8 +1,8 @@
 //! Raises and ends the troubles of jobs, devices and this device's store. The notifier delivers them.
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::jobs::batch_status;
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchHead, BatchView, TroubleKind, TroubleView, is_bad_end};

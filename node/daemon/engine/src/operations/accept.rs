@@ -2,8 +2,8 @@
 
 use super::ClusterOperations;
 use super::known_devices::KnownDevices;
+use crate::handle::NodeApi;
 use crate::membership::MembershipRegistrar;
-use crate::node::api::NodeApi;
 use rc_node_model::api::{AcceptedView, DeviceNames, PlacementView};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::problem::ApiProblem;

@@ -4,7 +4,7 @@ use super::ClusterOperations;
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::registered;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::secrets::operations::require_secrets;
 use crate::software::operations::{ChosenLocks, require_software};
 use rc_node_base::blocking::compute;

@@ -12,16 +12,22 @@
 
 use super::ClusterOperations;
 use super::concurrently::each;
-use crate::driver::{NodeHandle, stage};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
+use rc_node_driver::submit::stage;
+use rc_node_driver::tasks::system_tasks::SystemTasks;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
 use rc_node_model::capabilities::PROJECTS_CAPABILITY;
+use rc_node_model::catalog::{SCHEDULE_KEPT_AS, ScheduleKind};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat::{self, NodeRelease, RunDifference};
 use rc_node_model::request::head::BarrierMarks;
 use rc_node_model::secrets::required_secrets;
+use rc_node_model::serve::ServiceSpec;
 use rc_node_model::task_types::built_in;
-use rc_scheduler::{AFTER_MAX, NewTask, Requirements, TaskId, TimeSpan};
+use rc_scheduler::schedule::RUN_KEY_PREFIX;
+use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId};
+use rc_scheduler::{AFTER_MAX, NewTask, Requirements, SchedulerView, TaskId, TaskSpec, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -279,4 +285,27 @@ pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTa
             return tasks;
         }
     }
+}
+
+/// Whether a task is a run of a schedule, or a replica of a service, that a release before 0.3.0 has defined. The
+/// task cannot say so itself, because devices of all versions must submit it with the same id.
+pub(crate) fn is_before_0_3(system_tasks: &SystemTasks, view: SchedulerView<'_>, spec: &TaskSpec) -> bool {
+    let specs_of_type = |task_type| system_tasks.of_type(view, task_type).filter_map(|task| view.spec(task));
+
+    if let Some(replica) = ReplicaId::of(spec) {
+        let mut services = specs_of_type(DEFINITION_TYPE).filter_map(ServiceSpec::of);
+        return services.any(|(name, service)| {
+            name == replica.service && service.revision == replica.revision && service.before_0_3
+        });
+    }
+
+    // In the key of a schedule's run, the schedule's id stands between the prefix and the next slash.
+    let run = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix(RUN_KEY_PREFIX)?.split_once('/'));
+    let Some((schedule_id, _)) = run else { return false };
+    let newest_version = specs_of_type(SCHEDULE_KEPT_AS)
+        .filter_map(ScheduleKind::stored_by)
+        .filter(|schedule| schedule.id == schedule_id)
+        .max_by_key(|schedule| schedule.begun_ms);
+    // A schedule's "meaning" is the release whose rules its runs follow.
+    newest_version.is_some_and(|schedule| schedule.meaning() == Some(NodeRelease::V0_2))
 }

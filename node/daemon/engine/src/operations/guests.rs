@@ -5,15 +5,13 @@
 //! schedule, service or large batch, because a member accepts their tasks.
 
 use super::ClusterOperations;
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::software::peers::trust;
+use rc_node_driver::tasks::guests::is_open_to_guest;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, SNAPSHOT_CAPABILITY};
-use rc_node_model::guest_mark::marked_guest;
-use rc_node_model::privacy::is_private;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::reports::TaskReport;
 use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{DeviceId, NewTask, TaskId};
 
@@ -66,23 +64,4 @@ pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
 pub(crate) async fn may_read_work_dir(node: &NodeHandle, peer: DeviceId, task: TaskId) -> bool {
     let is_trusted = trust(node);
     is_trusted(peer) || node.task(task).await.is_ok_and(|report| is_open_to_guest(&report, peer, is_trusted))
-}
-
-/// Whether a guest may read the output and the work directory of a task.
-pub(crate) fn is_open_to_guest(report: &TaskReport, guest: DeviceId, is_trusted: impl Fn(DeviceId) -> bool) -> bool {
-    let TaskReport { spec: Some(spec), acceptor: Some(acceptor), .. } = report else { return false };
-    // A member that submits a task on behalf of a guest marks it with that guest. A mark from a guest is not believed.
-    let author = if is_trusted(*acceptor) { marked_guest(spec) } else { Some(*acceptor) };
-    author == Some(guest) || !is_private(spec)
-}
-
-impl NodeHandle {
-    /// Whether this device has the output of a task, or may fetch it from other devices.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn gets_output_of(&self, report: &TaskReport) -> bool {
-        let me = self.software().me();
-        let is_trusted = trust(self);
-        is_trusted(me) || report.device == Some(me) || is_open_to_guest(report, me, is_trusted)
-    }
 }

@@ -2,7 +2,7 @@
 //! POSIX shell away from Windows.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, needs_shell};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::GPU_PERMISSION;

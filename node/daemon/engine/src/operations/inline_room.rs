@@ -1,7 +1,7 @@
 //! Decides whether clients should put small files inside their tasks.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_model::compat;
 use rc_node_model::inline_files::InlineRoom;
 use std::path::Path;

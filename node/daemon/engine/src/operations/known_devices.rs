@@ -1,7 +1,7 @@
 //! Caches the names of the cluster's devices and the task types that they offer.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, distinct, matching};
 use rc_node_model::capabilities::PROJECTS_CAPABILITY;

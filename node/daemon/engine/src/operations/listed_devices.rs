@@ -1,7 +1,7 @@
 //! Finds devices among the members as they are now, for commands that act on one of them.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_model::api::{DeviceNames, distinct, matching};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;

@@ -4,7 +4,7 @@
 use super::ClusterOperations;
 use super::convert::convert;
 use super::earlier_releases::exist;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest, TaskRequests, parse_tasks};
 use rc_node_model::privacy::{PrivateInputs, remove_private_names};

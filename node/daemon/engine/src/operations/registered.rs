@@ -2,7 +2,7 @@
 //! they mean the same on every device and for every kind of request.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_model::api::{BUILT_IN_TYPES, InvalidRequest, TaskRequest, check_type};
 use rc_node_model::catalog::{CatalogEntries, ModuleKind, is_system_task};
 use rc_node_model::problem::ApiProblem;

@@ -4,8 +4,8 @@
 use super::ClusterOperations;
 use super::task_list::open_statuses;
 use crate::aliases::{AliasMatch, AliasQuery, keep_best};
+use crate::handle::NodeApi;
 use crate::jobs::first_run_of;
-use crate::node::api::NodeApi;
 use rc_node_model::catalog::only_stores;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;

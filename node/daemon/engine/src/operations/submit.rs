@@ -4,7 +4,7 @@ use super::ClusterOperations;
 use super::accept::accept;
 use super::convert::convert;
 use super::earlier_releases::{choose_forms, without_timeout};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::trace::TraceContext;

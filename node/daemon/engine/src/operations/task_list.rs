@@ -2,7 +2,7 @@
 //! filters.
 
 use super::ClusterOperations;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{DeviceNames, InvalidRequest, TaskView, parse_priority, status_filter};
 use rc_node_model::catalog::only_stores;

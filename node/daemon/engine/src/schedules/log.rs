@@ -1,6 +1,6 @@
 //! Reads and writes the logs of the runs of schedules.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::catalog::{
     CatalogEntry, DoneMark, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, ScheduleSpec, StoredScheduleLog,

@@ -1,12 +1,12 @@
 //! Submits the tasks of schedules when they are due. Each device does this for the schedules that it stores, and the
 //! rules in `scheduler/src/schedule.rs` decide which of them acts.
 
-use super::driver::ON_STANDBY;
 use super::log::{ScheduleLog, logs};
 use super::runs::{make_way, seen_runs, with_ends};
 use super::trouble::ScheduleHealth;
 use super::work::{is_left_to_others, submit};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::local_schedules::ON_STANDBY;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;

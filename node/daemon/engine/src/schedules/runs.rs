@@ -1,8 +1,8 @@
 //! Finds out how the runs in a schedule's log stand, and stops them.
 
 use super::log::ScheduleLog;
+use crate::handle::NodeApi;
 use crate::jobs::{BatchState, TaskFilter, cancel_all};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::task_list::open_statuses;
@@ -168,7 +168,7 @@ pub(super) async fn make_way<N: NodeApi>(
         {
             // Its device may only be out of reach.
             for task in seen.open.iter().rev() {
-                node.withdraw(*task).await?;
+                node.driver().withdraw(*task).await?;
             }
         } else if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse()) {
             cluster.node().cancel(task).await?;

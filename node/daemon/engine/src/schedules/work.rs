@@ -1,7 +1,7 @@
 //! Turns the work of a schedule into the tasks of a run.
 
+use crate::handle::NodeApi;
 use crate::jobs::accept_batch;
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use crate::operations::guests::refuse_caches;
@@ -191,14 +191,14 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
     work: &ScheduledWork,
 ) -> bool {
     let Some(node) = cluster.node().driver_handle() else { return false };
-    if !node.hears_nobody().await {
+    if !node.driver().hears_nobody().await {
         return false;
     }
 
     let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work, metadata.meaning()) else { return false };
     tasks.iter_mut().for_each(|task| task.each_device = None);
     match convert(cluster, tasks, &|error, _| error).await {
-        Ok(tasks) => node.leaves_run_to_others(tasks).await,
+        Ok(tasks) => node.driver().leaves_run_to_others(tasks).await,
         // The others may know the module or the software that it names.
         Err(_) => true,
     }

@@ -2,9 +2,12 @@
 //! the values.
 
 use super::{SecretDistributor, catch_up, look};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
+use rc_node_driver::attempts::blob_staging::failed;
+use rc_node_driver::attempts::preparation::PayloadError;
+use rc_node_driver::hooks::PreparationFailure;
 use rc_node_model::secrets::{TaskApproval, task_digest, used_tasks};
-use rc_scheduler::{DeviceId, StartAttempt, TaskId, TaskSpec};
+use rc_scheduler::{AttemptOutcome, DeviceId, ErrorClass, SchedulerView, StartAttempt, TaskId, TaskSpec};
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
@@ -18,6 +21,21 @@ pub(crate) enum ApprovalError {
     Refused(&'static str),
     /// A task whose result it uses cannot be read now.
     Unreadable(String),
+}
+
+impl PreparationFailure for ApprovalError {
+    fn into_outcome(self: Box<Self>, _: SchedulerView<'_>) -> AttemptOutcome {
+        match *self {
+            Self::Refused(why) => failed(ErrorClass::PermissionDenied, why.to_owned()),
+            Self::Unreadable(why) => failed(ErrorClass::Network, why),
+        }
+    }
+}
+
+impl From<ApprovalError> for PayloadError {
+    fn from(error: ApprovalError) -> Self {
+        Self::Preparer(Box::new(error))
+    }
 }
 
 fn unreadable(error: impl std::fmt::Display) -> ApprovalError {

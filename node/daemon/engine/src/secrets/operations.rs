@@ -1,7 +1,7 @@
 //! Lists, sets, shares and removes secrets, and approves the tasks that use them.
 
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
 use crate::secrets::{self, KnownSecrets, SECRETS_MAX, SecretCall, SecretKind};

@@ -1,8 +1,8 @@
 //! Checks the services that commands name in `connect`, and carries their connections.
 
 use super::ServiceEntry;
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use async_trait::async_trait;
 use rc_node_base::suggest::nearest;

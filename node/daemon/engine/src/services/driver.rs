@@ -3,10 +3,10 @@
 
 use super::publish::{WantedPublication, may_publish};
 use super::replica_failures::{LatestRevision, ReplicaFailure, last_failure};
-use crate::driver::handle::NodeHandle;
-use crate::driver::request::DriverRequest;
-use crate::driver::state::Driver;
+use crate::handle::NodeHandle;
 use async_trait::async_trait;
+use rc_node_driver::event_loop::state::Driver;
+use rc_node_driver::hooks::TaskObserver;
 use rc_node_model::capabilities::{CONNECT_CAPABILITY, IMAGE_SERVICES_CAPABILITY};
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
@@ -61,8 +61,15 @@ impl ServiceIndex {
         replicas.iter().filter(|replica| !replica.is_ending).filter_map(|replica| view.spec(replica.task)).collect()
     }
 
-    /// A fact is about to be stored.
-    pub(crate) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+    fn task_changed(&self, task: TaskId) {
+        if self.tasks.contains_key(&task) {
+            self.changes.send_replace(());
+        }
+    }
+}
+
+impl TaskObserver for ServiceIndex {
+    fn fact_stored(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         if matches!(fact, Fact::Submitted(_) | Fact::Reopened(_))
             && let Some((task, version)) = indexed(view, task)
         {
@@ -72,15 +79,8 @@ impl ServiceIndex {
         self.task_changed(task);
     }
 
-    pub(crate) fn task_changed(&self, task: TaskId) {
-        if self.tasks.contains_key(&task) {
-            self.device_changed();
-        }
-    }
-
-    /// A device has another record, or has come or gone.
-    pub(crate) fn device_changed(&self) {
-        self.changes.send_replace(());
+    fn task_removed(&mut self, task: TaskId) {
+        self.task_changed(task);
     }
 }
 
@@ -144,199 +144,211 @@ pub(crate) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRe
     peers.filter_map(|peer| peer.record).chain([view.own()])
 }
 
-impl Driver {
-    /// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
-    fn keep_services(&mut self) -> KeptServices {
-        let view = self.core.view();
-        let index = &mut self.tasks.services;
-        let revoked = &self.tasks.revoked;
-        index.tasks.retain(|task, _| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
+/// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
+fn keep_services(driver: &mut Driver) -> KeptServices {
+    let view = driver.core.view();
+    let index = driver.tasks.observers.get::<ServiceIndex>();
+    let revoked = &driver.tasks.veto;
+    index.tasks.retain(|task, _| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
 
-        let mut catalog = LocalCatalog::default();
-        let mut standby = BTreeSet::new();
-        for (task, version) in index.tasks.iter().filter(|(task, _)| !revoked.bars(view, **task)) {
-            match (version, view.spec(*task)) {
-                (Some((name, version)), _) => catalog.add_version(view, name, *version),
-                (None, spec) => {
-                    standby.extend(
-                        spec.filter(|spec| could_run(&without_volume(spec), view.own()))
-                            .into_iter()
-                            .flat_map(TaskSpec::all_blobs),
-                    );
-                    catalog.add_replica(view, *task);
-                }
+    let mut catalog = LocalCatalog::default();
+    let mut standby = BTreeSet::new();
+    for (task, version) in index.tasks.iter().filter(|(task, _)| !revoked.bars(view, **task)) {
+        match (version, view.spec(*task)) {
+            (Some((name, version)), _) => catalog.add_version(view, name, *version),
+            (None, spec) => {
+                standby.extend(
+                    spec.filter(|spec| could_run(&without_volume(spec), view.own()))
+                        .into_iter()
+                        .flat_map(TaskSpec::all_blobs),
+                );
+                catalog.add_replica(view, *task);
             }
         }
+    }
 
-        let spec_of = |task| Some(ServiceSpec::of(view.spec(task)?)?.1);
-        let count_of = |task| Some(spec_of(task)?.range());
-        let newest_of = |name| spec_of(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task);
-        index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
-        let publication = |name, replicas: &[ReplicaState<'_>]| {
-            let options = may_publish(view, view.own()).then(|| newest_of(name))??.options;
-            let newest = view.record(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task)?;
-            // A guest must open no way to another's service: neither to its earlier revision, nor through `connect`.
-            let leads_elsewhere = |it: &ReplicaState<'_>| {
-                !options_of(view, it.task).publish
-                    || view.spec(it.task).is_none_or(|spec| spec.required_permissions.contains(CONNECT_CAPABILITY))
+    let spec_of = |task| Some(ServiceSpec::of(view.spec(task)?)?.1);
+    let count_of = |task| Some(spec_of(task)?.range());
+    let newest_of = |name| spec_of(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task);
+    index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
+    let publication = |name, replicas: &[ReplicaState<'_>]| {
+        let options = may_publish(view, view.own()).then(|| newest_of(name))??.options;
+        let newest = view.record(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task)?;
+        // A guest must open no way to another's service: neither to its earlier revision, nor through `connect`.
+        let leads_elsewhere = |it: &ReplicaState<'_>| {
+            !options_of(view, it.task).publish
+                || view.spec(it.task).is_none_or(|spec| spec.required_permissions.contains(CONNECT_CAPABILITY))
+        };
+        if !view.members().may_serve(newest.resolve().submitted?.by) && replicas.iter().any(leads_elsewhere) {
+            return None;
+        }
+
+        // When an older release scales or restarts a service, only the payload keeps the options.
+        let is_published =
+            options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
+        let of_replica = || replicas.iter().filter(|it| !it.is_ending).max_by_key(|it| it.id.revision);
+        let port = options.publish_port.or_else(|| options_of(view, of_replica()?.task).publish_port).or(options.port);
+        port.filter(|_| is_published).map(|port| WantedPublication::of(view, name, port))
+    };
+    let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
+        let live = || replicas.iter().filter(|it| !it.is_ending);
+        let latest = index.latest.entry(str::to_owned(name)).or_default();
+        if let Some(newest) = newest_of(name) {
+            latest.update(view, &newest, replicas);
+        }
+
+        let is_unseen = |it: &&ReplicaState<'_>| latest.is_current(it) && !latest.is_attended();
+        let mut failures: Vec<_> = live().filter(is_unseen).filter_map(|it| last_failure(view, it)).collect();
+        failures.extend(latest.withdrawal().filter(|_| !latest.has_failed_in_sight()));
+        KeptService {
+            publication: publication(name, replicas),
+            may_be_well_elsewhere: may_be_well_elsewhere(view, replicas),
+            name: str::to_owned(name),
+            wanted: catalog.history(DEFINITION_TYPE, name).and_then(|history| count_of(history.setting()?.task)),
+            ready: live().filter(|it| it.is_ready).count(),
+            is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none()))
+                && !failures.iter().any(|it| it.is_current),
+            failures,
+        }
+    };
+    let kept = KeptServices {
+        services: catalog.services().map(kept).collect(),
+        steps: if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() },
+        is_empty: index.tasks.is_empty(),
+        turn: view.is_synced().then(|| keeper_turn(view)),
+        standby,
+        is_working: view.own().capacity.blocked.is_empty(),
+        arrived: Arc::clone(&index.arrived),
+    };
+
+    let mut lacked = BTreeMap::<_, Vec<_>>::new();
+    for (task, device) in lacking_devices(view, index.tasks.keys().copied()) {
+        lacked.entry(device).or_default().push(task);
+    }
+    lacked.into_iter().for_each(|(device, tasks)| driver.share(&tasks, device));
+    kept
+}
+
+/// The number of replicas here that no other online device could run. They end only with the node.
+pub(crate) fn immovable_replicas(driver: &mut Driver) -> usize {
+    let seen = seen_replicas(driver);
+    let view = driver.core.view();
+    let can_move = |spec| records(view).any(|other| other.device != view.me() && could_run(spec, other));
+    let is_here = |replica: &SeenReplica| replica.device == Some(view.me());
+    let stays = |task| view.spec(task).is_some_and(|spec| !can_move(spec));
+    seen.iter().filter(|(task, replica)| is_here(replica) && stays(**task)).count()
+}
+
+/// A guest stores no records of others, and knows only the replicas that devices list.
+fn seen_replicas(driver: &mut Driver) -> BTreeMap<TaskId, SeenReplica> {
+    let view = driver.core.view();
+    let mut seen = BTreeMap::new();
+    for replica in
+        driver.tasks.observers.get::<ServiceIndex>().tasks.keys().filter_map(|task| ReplicaState::of(view, *task))
+    {
+        let service = replica.id.service.to_owned();
+        let revision = replica.id.revision;
+        let device = replica.holder.map(|record| record.device);
+        let failure = replica.failure.map(str::to_owned);
+        let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
+        let trouble = last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
+
+        seen.insert(
+            replica.task,
+            SeenReplica {
+                service,
+                revision,
+                device,
+                phase,
+                stage: replica.stage,
+                failure,
+                trouble,
+                unsaved_file: None,
+                restarts: None,
+            },
+        );
+    }
+
+    for record in records(view) {
+        for (id, note) in listed_replicas(&record.capacity) {
+            let Some((Ok(task), note)) = ReplicaNote::decode(note).map(|it| (it.task.parse(), it)) else {
+                continue;
             };
-            if !view.members().may_serve(newest.resolve().submitted?.by) && replicas.iter().any(leads_elsewhere) {
-                return None;
+
+            let service = id.service.to_owned();
+            let revision = id.revision;
+            let device = Some(record.device);
+            if !view.keeps(task) {
+                let phase = Some(note.phase);
+                let stage = note.stage;
+                let trouble = note.crash_loop.map(str::to_owned);
+                seen.insert(
+                    task,
+                    SeenReplica {
+                        service,
+                        revision,
+                        device,
+                        phase,
+                        stage,
+                        failure: None,
+                        trouble,
+                        unsaved_file: None,
+                        restarts: None,
+                    },
+                );
+            } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
+                replica.phase.get_or_insert(note.phase);
             }
 
-            // When an older release scales or restarts a service, only the payload keeps the options.
-            let is_published =
-                options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
-            let of_replica = || replicas.iter().filter(|it| !it.is_ending).max_by_key(|it| it.id.revision);
-            let port =
-                options.publish_port.or_else(|| options_of(view, of_replica()?.task).publish_port).or(options.port);
-            port.filter(|_| is_published).map(|port| WantedPublication::of(view, name, port))
-        };
-        let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
-            let live = || replicas.iter().filter(|it| !it.is_ending);
-            let latest = index.latest.entry(str::to_owned(name)).or_default();
-            if let Some(newest) = newest_of(name) {
-                latest.update(view, &newest, replicas);
-            }
-
-            let is_unseen = |it: &&ReplicaState<'_>| latest.is_current(it) && !latest.is_attended();
-            let mut failures: Vec<_> = live().filter(is_unseen).filter_map(|it| last_failure(view, it)).collect();
-            failures.extend(latest.withdrawal().filter(|_| !latest.has_failed_in_sight()));
-            KeptService {
-                publication: publication(name, replicas),
-                may_be_well_elsewhere: may_be_well_elsewhere(view, replicas),
-                name: str::to_owned(name),
-                wanted: catalog.history(DEFINITION_TYPE, name).and_then(|history| count_of(history.setting()?.task)),
-                ready: live().filter(|it| it.is_ready).count(),
-                is_steady: live().all(|it| it.is_ready || (it.holder.is_none() && it.failure.is_none()))
-                    && !failures.iter().any(|it| it.is_current),
-                failures,
-            }
-        };
-        let kept = KeptServices {
-            services: catalog.services().map(kept).collect(),
-            steps: if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() },
-            is_empty: index.tasks.is_empty(),
-            turn: view.is_synced().then(|| keeper_turn(view)),
-            standby,
-            is_working: view.own().capacity.blocked.is_empty(),
-            arrived: Arc::clone(&index.arrived),
-        };
-
-        let mut lacked = BTreeMap::<_, Vec<_>>::new();
-        for (task, device) in lacking_devices(view, index.tasks.keys().copied()) {
-            lacked.entry(device).or_default().push(task);
-        }
-        lacked.into_iter().for_each(|(device, tasks)| self.share(&tasks, device));
-        kept
-    }
-
-    /// The number of replicas here that no other online device could run. They end only with the node.
-    pub(crate) fn immovable_replicas(&self) -> usize {
-        let view = self.core.view();
-        let can_move = |spec| records(view).any(|other| other.device != view.me() && could_run(spec, other));
-        let is_here = |replica: &SeenReplica| replica.device == Some(view.me());
-        let stays = |task| view.spec(task).is_some_and(|spec| !can_move(spec));
-        self.seen_replicas().iter().filter(|(task, replica)| is_here(replica) && stays(**task)).count()
-    }
-
-    /// A guest stores no records of others, and knows only the replicas that devices list.
-    fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
-        let view = self.core.view();
-        let mut seen = BTreeMap::new();
-        for replica in self.tasks.services.tasks.keys().filter_map(|task| ReplicaState::of(view, *task)) {
-            let service = replica.id.service.to_owned();
-            let revision = replica.id.revision;
-            let device = replica.holder.map(|record| record.device);
-            let failure = replica.failure.map(str::to_owned);
-            let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
-            let trouble =
-                last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
-
-            seen.insert(
-                replica.task,
-                SeenReplica {
-                    service,
-                    revision,
-                    device,
-                    phase,
-                    stage: replica.stage,
-                    failure,
-                    trouble,
-                    unsaved_file: None,
-                    restarts: None,
-                },
-            );
-        }
-
-        for record in records(view) {
-            for (id, note) in listed_replicas(&record.capacity) {
-                let Some((Ok(task), note)) = ReplicaNote::decode(note).map(|it| (it.task.parse(), it)) else {
-                    continue;
-                };
-
-                let service = id.service.to_owned();
-                let revision = id.revision;
-                let device = Some(record.device);
-                if !view.keeps(task) {
-                    let phase = Some(note.phase);
-                    let stage = note.stage;
-                    let trouble = note.crash_loop.map(str::to_owned);
-                    seen.insert(
-                        task,
-                        SeenReplica {
-                            service,
-                            revision,
-                            device,
-                            phase,
-                            stage,
-                            failure: None,
-                            trouble,
-                            unsaved_file: None,
-                            restarts: None,
-                        },
-                    );
-                } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
-                    replica.phase.get_or_insert(note.phase);
-                }
-
-                if let Some(replica) = seen.get_mut(&task) {
-                    replica.unsaved_file = record.capacity.notes.get(&format!("{UNSAVED_NOTE_PREFIX}{id}")).cloned();
-                    replica.restarts = record.capacity.notes.get(&format!("{RESTARTS_NOTE_PREFIX}{id}")).cloned();
-                }
+            if let Some(replica) = seen.get_mut(&task) {
+                replica.unsaved_file = record.capacity.notes.get(&format!("{UNSAVED_NOTE_PREFIX}{id}")).cloned();
+                replica.restarts = record.capacity.notes.get(&format!("{RESTARTS_NOTE_PREFIX}{id}")).cloned();
             }
         }
-        seen
     }
+    seen
 }
 
 impl NodeHandle {
-    /// See [`Driver::keep_services`].
+    /// Publishes the notes about this device's replicas, and wakes the replicas that have room. Returns whether any
+    /// replica lacks room.
+    pub(crate) async fn publish_replicas(&self) -> Result<bool, DriverError> {
+        let hub = self.forwarder().hub().clone();
+        self.query(move |driver| {
+            driver.update_capacity(driver.capacity.current().clone());
+            hub.wake(|task| task.parse().is_ok_and(|task| driver.core.view().has_room_to_wake(task)))
+        })
+        .await
+    }
+
+    /// See [`keep_services`].
     pub(crate) async fn keep_services(&self) -> Result<KeptServices, DriverError> {
-        self.query(Driver::keep_services).await
+        self.query(keep_services).await
     }
 
     /// The replicas of all services that have not ended.
     pub(crate) async fn seen_replicas(&self) -> Result<BTreeMap<TaskId, SeenReplica>, DriverError> {
-        self.query(|driver| driver.seen_replicas()).await
+        self.query(seen_replicas).await
     }
 
     /// The failure for which the last update of a service was withdrawn.
     pub(crate) async fn withdrawal(&self, service: &str) -> Option<ReplicaFailure> {
         let service = service.to_owned();
-        self.query(move |driver| driver.tasks.services.latest.get(&service)?.withdrawal()).await.ok()?
+        self.query(move |driver| driver.tasks.observers.get::<ServiceIndex>().latest.get(&service)?.withdrawal())
+            .await
+            .ok()?
     }
 
     /// Completes the task of a replica with all that a submit adds, so that its id is the same on every device.
     pub(crate) async fn finish_replica(&self, task: &mut NewTask) -> Result<(), DriverError> {
-        crate::driver::submit::stage(self.blobs(), std::slice::from_mut(task)).await?;
-        crate::driver::task_data::note_sizes(self.blobs(), task);
+        rc_node_driver::submit::stage(self.blobs(), std::slice::from_mut(task)).await?;
+        rc_node_driver::submit::task_data::note_sizes(self.blobs(), task);
         Ok(())
     }
 
     /// Submits a replica as it is; its definition keeps its blobs.
     pub(crate) async fn submit_replica(&self, task: NewTask) -> Result<TaskId, DriverError> {
-        let accepted = self.ask(|answer| DriverRequest::Submit { tasks: vec![task], disks: Some(1), answer }).await?;
+        let accepted = self.driver().submit_unstaged(vec![task]).await?;
         accepted.tasks.first().copied().ok_or(DriverError::NotFound)
     }
 

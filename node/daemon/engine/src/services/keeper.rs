@@ -3,7 +3,7 @@
 
 use super::driver::{KeptService, KeptServices};
 use super::publish::ServicePublisher;
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;

@@ -1,7 +1,7 @@
 //! Opens the ports of this device that lead to services: for a client, and for the owner's settings.
 
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use futures_util::future::BoxFuture;
 use rc_node_base::text::strip_os_error_code;

@@ -2,7 +2,7 @@
 //! decides alone, from the records of those that it hears.
 
 use super::driver::{KeptServices, records};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_model::api::{DeviceNames, ServiceView};
 use rc_node_model::capabilities::IMAGE_SERVICES_CAPABILITY;
 use rc_node_model::serve::{

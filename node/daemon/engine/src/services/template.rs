@@ -1,6 +1,6 @@
 //! Checks the request for a service, and makes the task of its replicas.
 
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};

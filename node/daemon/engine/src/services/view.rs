@@ -2,8 +2,8 @@
 
 use super::driver::SeenReplica;
 use super::publish::ServiceNotes;
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::{AttemptEnd, ReasonKind, optional_words};

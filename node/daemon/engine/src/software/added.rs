@@ -1,13 +1,13 @@
 //! Takes the software that a client has added by itself out of a command again, if it would keep the command from running.
 //! A NAS that allows no software then runs the line as the user has typed it. Does not know why the software was added.
 
-use super::driver::record_of;
 use super::operations::{add_notice, stored_spec};
 use super::peers::{self, SoftwarePeer};
-use crate::driver::NodeHandle;
-use crate::driver::needs::read_needs;
-use crate::driver::restart_drain::is_restart;
+use crate::handle::NodeHandle;
 use rc_node_base::text::mentions;
+use rc_node_driver::handle::restart_drain::is_restart;
+use rc_node_driver::report::record_of;
+use rc_node_driver::submit::needs::read_needs;
 use rc_node_model::api::TaskRequest;
 use rc_node_model::capabilities::PACKAGES_CAPABILITY;
 use rc_node_model::command_payload::CommandPayload;

@@ -4,7 +4,7 @@
 use super::LocalSoftware;
 use super::packs::ScratchDir;
 use super::wire::SoftwareFailure;
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_packages::image_name::{ARCHIVE_BYTES_MAX, ARCHIVE_SUFFIX};
 use rc_node_packages::pip_files::PIP_FILES_BYTES_MAX;

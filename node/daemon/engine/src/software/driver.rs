@@ -2,8 +2,12 @@
 //! record.
 
 use super::PLATFORM_NOTE;
+use super::SoftwareSignals;
 use super::planner::{FittingDevice, SoftwareDemand};
-use crate::driver::handle::NodeHandle;
+use crate::handle::NodeHandle;
+use rc_node_base::text::mentions;
+use rc_node_driver::hooks::TaskObserver;
+use rc_node_driver::report::record_of;
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_scheduler::reservation::Reservation;
@@ -14,11 +18,27 @@ use rc_scheduler::{
     UnmetRequirement,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Most groups of tasks with different software or requirements that one look considers.
 const DEMANDS_MAX: usize = 128;
+
+/// Wakes the provisioner when a task may need software.
+pub(crate) struct SoftwareObserver(pub(crate) Arc<SoftwareSignals>);
+
+impl TaskObserver for SoftwareObserver {
+    fn fact_stored(&mut self, _: TaskId, fact: &Fact, _: SchedulerView<'_>) {
+        let may_need_software = match fact {
+            Fact::Submitted(submitted) => mentions(&submitted.spec, Capacity::SOFTWARE_PREFIX.as_bytes()),
+            fact => matches!(fact, Fact::Reopened(_)),
+        };
+        if may_need_software {
+            self.0.task_arrived();
+        }
+    }
+}
 
 impl NodeHandle {
     /// The tasks that wait for software, and the time that it took to find them; `None` if no open task names any,
@@ -68,8 +88,9 @@ impl NodeHandle {
     /// Changes the words about software in this device's record.
     #[cfg(unix)]
     pub(crate) async fn offer_software(&self, offer: super::SoftwareOffer) -> Result<(), DriverError> {
-        self.query(|driver| {
-            if driver.capacity.offer_software(offer) {
+        let signals = Arc::clone(self.software().signals());
+        self.query(move |driver| {
+            if signals.set_offer(offer) {
                 driver.update_capacity(driver.capacity.current().clone());
             }
         })
@@ -77,25 +98,8 @@ impl NodeHandle {
     }
 }
 
-/// The latest record of any device, this one included.
-pub(crate) fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_scheduler::DeviceRecord> {
-    (device == view.me()).then(|| view.own()).or_else(|| view.device(device))
-}
-
 fn capacity_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&Capacity> {
     record_of(view, device).map(|record| &record.capacity)
-}
-
-/// Adds to each row what its device says about the task's software.
-pub(crate) fn with_notes(view: SchedulerView<'_>, mut rows: Vec<ExplanationRow>) -> Vec<ExplanationRow> {
-    for row in rows.iter_mut().filter(|row| !row.unmet.contains(&UnmetRequirement::Unreachable)) {
-        if let Some(unmet) = row.unmet.iter_mut().find(|unmet| unmet.awaited_software().is_some())
-            && let Some(capacity) = capacity_of(view, row.device)
-        {
-            SoftwareNote::attach(unmet, capacity);
-        }
-    }
-    rows
 }
 
 /// Open tasks with the same software and the same requirements.

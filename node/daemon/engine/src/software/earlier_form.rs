@@ -3,7 +3,7 @@
 
 use super::locks;
 use super::operations::{earlier_lock, stem};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ApiProblem;

@@ -4,8 +4,8 @@
 use super::locks::RequestedLock;
 use super::peers;
 use super::wire::{FailureKind, LockRef, SoftwareFailure};
-use crate::driver::NodeHandle;
-use crate::driver::attempt_settings::guest_of;
+use crate::handle::NodeHandle;
+use rc_node_driver::attempts::attempt_settings::guest_of;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::SoftwarePlatform;

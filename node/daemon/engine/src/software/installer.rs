@@ -7,7 +7,7 @@ use super::planner::InstallOrder;
 use super::sources::ask_sources;
 use super::wire::{CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
 use super::{LocalSoftware, PLATFORM_NOTE, SoftwareOffer, peers};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use rc_node_base::units::show_size;

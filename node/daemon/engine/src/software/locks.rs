@@ -7,7 +7,7 @@
 use super::attachments::LockAttachments;
 use super::peers;
 use super::wire::{LockRef, SoftwareFailure};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;

@@ -2,7 +2,7 @@
 
 use super::wire::{self, CallOutcome, DeviceSoftware, SoftwareAnswer, SoftwareCall};
 use super::{PLATFORM_NOTE, serve};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use futures_util::future::join_all;
 use rc_node_model::api::{DeviceState, distinct};
 use rc_node_model::member_role::MembershipRole;

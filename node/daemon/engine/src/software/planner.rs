@@ -4,7 +4,7 @@
 use super::locks::{LockCatalog, beside_packs};
 use super::peers;
 use super::wire::{CallOutcome, LockRef, SoftwareAnswer, SoftwareCall};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use futures_util::future::join_all;
 use rc_node_model::software_notes::SoftwareNote;
 use rc_scheduler::DeviceId;

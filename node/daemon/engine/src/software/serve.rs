@@ -7,7 +7,7 @@ use super::wire::{
     self, CallOutcome, DeviceSoftware, FailureKind, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure,
 };
 use super::{LocalSoftware, guests, peers};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use futures_util::future::BoxFuture;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;

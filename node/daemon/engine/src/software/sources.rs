@@ -3,7 +3,7 @@
 
 use super::peers::{self, SoftwarePeer};
 use super::wire::{CallOutcome, DeviceSoftware, FailureKind, SoftwareCall, SoftwareFailure};
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use rc_scheduler::DeviceId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

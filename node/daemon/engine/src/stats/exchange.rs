@@ -3,9 +3,8 @@
 //! A request is a [`ShareAsk`] and the answer a [`DeviceStats`]; if the device has no time for it, the stream ends
 //! without an answer.
 
-use async_trait::async_trait;
+use rc_node_driver::handle::weak_handle::WeakHandle;
 use rc_node_model::reports::DriverError;
-use rc_node_model::stats::row::EndedPart;
 use rc_node_model::stats::tally::{GroupBy, PeriodCounts};
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
@@ -58,13 +57,6 @@ pub(super) struct DeviceStats {
     pub(super) ran_ms: Option<u64>,
 }
 
-/// The records of ended tasks on this device.
-#[async_trait]
-pub(crate) trait EndedTasks: Send + Sync {
-    /// The next ended tasks that this device reports.
-    async fn ended(&self, ask: EndedAsk) -> Result<EndedPart, DriverError>;
-}
-
 /// Counts ended tasks; cheap to clone.
 #[derive(Clone)]
 pub(crate) struct StatsCollector(Arc<StatsCollectorInner>);
@@ -72,7 +64,7 @@ pub(crate) struct StatsCollector(Arc<StatsCollectorInner>);
 struct StatsCollectorInner {
     me: DeviceId,
     network: Arc<dyn PeerNetwork>,
-    records: OnceLock<Arc<dyn EndedTasks>>,
+    records: OnceLock<WeakHandle>,
     turns: Semaphore,
 }
 
@@ -93,7 +85,7 @@ impl StatsCollector {
     }
 
     /// Sets the source of the records; before that, nothing is counted.
-    pub(crate) fn ask(&self, records: Arc<dyn EndedTasks>) {
+    pub(crate) fn ask(&self, records: WeakHandle) {
         // The node sets it once, when it starts.
         let _ = self.0.records.set(records);
     }
@@ -120,7 +112,7 @@ impl StatsCollector {
         let until = Instant::now() + COUNT_TIME_MAX;
 
         loop {
-            match records.ended(next.clone()).await {
+            match records.ended_part(next.clone()).await {
                 Ok(part) => {
                     share.ran_ms = Some(part.ran.as_ms());
                     for row in &part.rows {

@@ -1,10 +1,10 @@
 //! Gives the [stores' protocol](crate::stores) access to the records of this device.
 
 use super::{LocalRecords, OpenNeeds, TaskFiles};
-use crate::driver::answer::answer;
-use crate::driver::keys::StoredEntries;
-use crate::driver::weak_handle::WeakHandle;
 use async_trait::async_trait;
+use rc_node_driver::disk::keys::StoredEntries;
+use rc_node_driver::handle::answer::answer;
+use rc_node_driver::handle::weak_handle::WeakHandle;
 use rc_node_model::reports::DriverError;
 use rc_scheduler::{Fact, FactRecord, TaskId};
 

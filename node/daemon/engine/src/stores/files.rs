@@ -1,6 +1,6 @@
 //! Reads from records which files a task has, and which files open tasks are waiting for.
 
-use crate::driver::task_blobs;
+use rc_node_driver::tasks::task_blobs;
 use rc_node_model::catalog::entry_of;
 use rc_node_model::command_result::{KEPT_FIELD, ResultFiles, ResultOutput};
 use rc_node_model::conventions::blobs_read;

@@ -1,7 +1,7 @@
 //! Lists and prunes the blob stores of all devices.
 
 use super::{StoreAnswer, StoreExchange, StoreFailure, StoreRequest};
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use futures_util::future::join_all;
 use rc_node_model::api::{

@@ -3,8 +3,8 @@
 
 use super::operations::StoreRounds;
 use super::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_tasks};
+use crate::handle::NodeApi;
 use crate::jobs::{BatchState, MapJob, TaskFilter};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
 use rc_node_model::catalog::entry_of;

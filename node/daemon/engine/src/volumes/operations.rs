@@ -1,8 +1,8 @@
 //! Lists, moves, restores and removes volumes, and checks the tasks that name one.
 
 use super::{VolumeAuthor, named_volumes, trouble_key};
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
 use crate::schedules::scheduled_requests;

@@ -2,7 +2,7 @@
 //!
 //! A revision is a list of all blobs that the definition needs, followed by the definition as JSON.
 
-use crate::driver::NodeHandle;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{ScheduledWork, VolumeStatus};
 use rc_node_model::capabilities::{HERE_CAPABILITY, PARTS_CAPABILITY};

@@ -5,7 +5,7 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{ArrivalQuery, ArrivalView, DeviceNames};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes;

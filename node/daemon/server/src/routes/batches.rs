@@ -11,7 +11,7 @@ use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, header};
 use futures_util::StreamExt;
 use rc_node_base::blocking::compute;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchView, JSON_LINES, JobOverview, JobView, TimelineView, parse_batch,
 };

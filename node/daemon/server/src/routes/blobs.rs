@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::TryStreamExt;
 use rc_node_base::blobs::BlobError;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};

@@ -4,7 +4,7 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use axum::Json;
 use axum::extract::State;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, CheckupView, NearbyView};
 

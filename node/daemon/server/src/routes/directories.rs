@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use axum::http::StatusCode;
 use futures_util::stream::TryStreamExt;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::problem::ApiProblem;

@@ -6,7 +6,7 @@ use axum::extract::{Path, Query, rejection::QueryRejection};
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use rc_node_base::suggest::suggestion;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_manual::{ManualHit, ManualPage, ManualText, PAGES, search};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, ManualQuery, TopicView};

@@ -8,7 +8,7 @@ use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, TryStreamExt};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{WorkDirView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, TerminalQuery, WorkDirQuery};

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::HeaderMap;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{BatchView, FlowView};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, BatchListQuery, SubmitQuery};

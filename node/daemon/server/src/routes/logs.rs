@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{InvalidRequest, LogLines, LogPlace, LogView};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, LogsQuery};

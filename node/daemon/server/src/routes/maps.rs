@@ -9,7 +9,7 @@ use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, Method};
 use axum::middleware::Next;
 use axum::response::Response;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{TaskRequests, parse_json, parse_tasks};
 use rc_node_model::capabilities::{self, CACHE_CAPABILITY, MAP_CAPABILITY, SECRETS_CAPABILITY};
 use rc_node_model::command_payload::CommandPayload;

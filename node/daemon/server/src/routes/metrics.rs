@@ -5,11 +5,11 @@ use crate::state::AppState;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
-use rc_node_engine::metrics::render;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;
 use rc_node_store::blobs::BlobRepository;
+use rc_node_telemetry::metrics::render;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::METRICS, metrics::<N>);

@@ -6,7 +6,7 @@ use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::parse_json;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, DeviceNameView, RenameRequest};

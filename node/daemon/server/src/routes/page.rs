@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use rc_node_base::calendar::timestamp::rfc3339;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{InvalidRequest, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, CodeRequest, SessionView, SignInLink, SignInRequest};

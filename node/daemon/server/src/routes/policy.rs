@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use rc_node_base::suggest::did_you_mean;
 use rc_node_device::policy::DeviceOrder;
 use rc_node_device::policy::parse_limits;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{PolicyView, parse_pause};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, OrderOutcome};

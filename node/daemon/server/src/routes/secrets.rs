@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{InvalidRequest, SecretRequest, SecretView};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;

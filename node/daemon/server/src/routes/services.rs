@@ -10,7 +10,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{ForwardView, InvalidRequest, JSON_LINES, ScaleRequest, ServiceView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, ForwardQuery};

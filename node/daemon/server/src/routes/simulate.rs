@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{SimulateView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{SoftwareList, SoftwareResolveRequest, SoftwareUpdated, SoftwareView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes;

@@ -5,7 +5,7 @@ use crate::state::AppState;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use rc_node_base::units::parse_duration;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{InvalidRequest, StatsView};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, StatsQuery};

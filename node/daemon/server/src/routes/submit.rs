@@ -10,7 +10,7 @@ use axum::extract::{Query, Request, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
 use rc_node_base::blocking::compute;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_engine::operations::SubmitOptions;
 use rc_node_model::api::{TaskRequests, parse_tasks};
 use rc_node_model::problem::{ApiProblem, ErrorCode};

@@ -7,8 +7,8 @@ use axum::Json;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
-use rc_node_engine::driver::store_inline_files;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_driver::submit::inline_files::store_inline_files;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{
     CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, SECONDS_MAX, TaskDetail, TaskView,
 };

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{VolumeView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, VolumeRemovalQuery};

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{InvalidRequest, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, UnreportedTask, WaitRequest};

@@ -10,7 +10,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rc_node_base::boxed::DuplexIo;
 use rc_node_base::clock;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::headers::TIME_HEADER;
 use std::convert::Infallible;
 use std::sync::Arc;

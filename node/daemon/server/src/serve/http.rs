@@ -4,7 +4,7 @@ use super::certificate::TlsCertificate;
 use super::connection::{ACCEPT_PAUSE, ListenerContext};
 use crate::middleware::ApiFrontend;
 use rc_node_base::boxed::{self, DuplexIo};
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use std::io;
 use std::net::SocketAddr;

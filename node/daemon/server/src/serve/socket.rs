@@ -4,7 +4,7 @@ use super::connection::{ACCEPT_PAUSE, ListenerContext};
 use crate::middleware::ApiFrontend;
 use rc_node_base::boxed;
 use rc_node_base::system::local::LocalListener;
-use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::handle::NodeApi;
 use rc_node_streams::tunnel::TunnelHub;
 use std::fs;
 use std::io;

@@ -2,10 +2,12 @@
 
 use super::command::relative_path;
 use super::data::DataInput;
+use crate::capabilities::CHECKPOINT_CAPABILITY;
 use crate::command_payload::CommandPayload;
 use crate::conventions::SECONDS_MAX;
 use crate::payload_fields::PayloadFields;
 use crate::task_error::TaskError;
+use rc_scheduler::TaskSpec;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -78,4 +80,11 @@ pub(super) fn checkpoint(
 
     let is_file = names_file(&CommandPayload::decode(payload.to_string().as_bytes()));
     Ok(Some(CheckpointOptions { dir, is_file, every: every.unwrap_or(EVERY_DEFAULT) }))
+}
+
+/// Whether a task asks for checkpoints.
+#[doc(hidden)]
+#[must_use]
+pub fn has_checkpoints(spec: &TaskSpec) -> bool {
+    spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
 }

@@ -1,9 +1,9 @@
 //! Runs the failed commands of a `map` again as they were, for `retry` without `--fresh`.
 
 use super::MapJob;
+use crate::handle::NodeApi;
 use crate::jobs::state::is_open;
 use crate::jobs::{done_to, retry_all};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchDone, BatchView, is_bad_end};
 use rc_node_model::map_job::MapProgress;

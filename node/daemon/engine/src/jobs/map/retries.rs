@@ -2,8 +2,8 @@
 //! failures, and only the last run can be cancelled or retried.
 
 use super::{MapJob, count};
+use crate::handle::NodeApi;
 use crate::jobs::state::{BatchState, TaskFilter};
-use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchTaskView, BatchView};
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;

@@ -1,7 +1,7 @@
 //! Shows the locks of the catalog, with what the online devices say about them.
 
-use crate::driver::NodeHandle;
-use crate::node::api::NodeApi;
+use crate::handle::NodeApi;
+use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::software::locks::{LockCatalog, RequestedLock, StoredLock};

@@ -1,0 +1,21 @@
+//! Looks up what devices say about themselves in their records.
+
+use rc_node_model::software_notes::SoftwareNote;
+use rc_scheduler::{DeviceId, ExplanationRow, SchedulerView, UnmetRequirement};
+
+/// The latest record of any device, this one included.
+pub fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_scheduler::DeviceRecord> {
+    (device == view.me()).then(|| view.own()).or_else(|| view.device(device))
+}
+
+/// Adds to each row what its device says about the task's software.
+pub(crate) fn with_notes(view: SchedulerView<'_>, mut rows: Vec<ExplanationRow>) -> Vec<ExplanationRow> {
+    for row in rows.iter_mut().filter(|row| !row.unmet.contains(&UnmetRequirement::Unreachable)) {
+        if let Some(unmet) = row.unmet.iter_mut().find(|unmet| unmet.awaited_software().is_some())
+            && let Some(record) = record_of(view, row.device)
+        {
+            SoftwareNote::attach(unmet, &record.capacity);
+        }
+    }
+    rows
+}
