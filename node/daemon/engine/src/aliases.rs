@@ -10,7 +10,7 @@ use rc_node_base::names::{composed, is_same};
 use rc_node_base::text::mentions;
 use rc_node_driver::hooks::TaskObserver;
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
-use rc_node_model::map_job::JOB_LABEL;
+use rc_node_model::job::{JobLabels, JobRef};
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
@@ -58,7 +58,10 @@ fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<>
     let all = [
         (AliasKind::TaskKey, key.map(str::to_owned)),
         (AliasKind::TaskName, metadata.name.read()),
-        (AliasKind::MapJob, spec.batch.is_none().then(|| metadata.labels.read()?.remove(JOB_LABEL)).flatten()),
+        (
+            AliasKind::MapJob,
+            spec.batch.is_none().then(|| JobRef::of(spec).labels().map_id().map(str::to_owned)).flatten(),
+        ),
         (AliasKind::BatchKey, batch_key.map(str::to_owned)),
         (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
     ];
@@ -141,7 +144,7 @@ impl AliasIndex {
         // Most tasks have none, which is cheaper to see than to decode. The id of a task with a key has no time.
         if (task.wall_ms() == 0
             || mentions(&submitted.spec, b"\"name\"")
-            || mentions(&submitted.spec, JOB_LABEL.as_bytes()))
+            || JobLabels::may_have_map_id(&submitted.spec))
             && let Ok(spec) = wire::decode_spec(&submitted.spec)
         {
             self.0.extend(aliases(&spec).map(|(kind, text)| ((task, kind), (hash(&text), submitted.wall_ms))));

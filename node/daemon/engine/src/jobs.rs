@@ -21,7 +21,6 @@ mod unfit;
 
 pub(crate) use accept::accept_batch;
 pub(crate) use map::{MapJob, first_run_of};
-pub(crate) use overview::job_of;
 pub(crate) use parts::never_run;
 pub use parts::unpack as unpack_part;
 pub(crate) use state::{BatchState, TaskFilter};
@@ -36,10 +35,9 @@ use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,
     batch_wall_ms, input, is_bad_end, is_long, shorten,
 };
-use rc_node_model::map_job::job_of_batch;
+use rc_node_model::job::JobRef;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
-use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
 
 const LIST_DEFAULT: u32 = 20;
@@ -64,7 +62,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
         // The commands that a `map` has detached are part of its job.
-        views(self, query, |view| view.name.as_deref().and_then(job_of_batch).is_none()).await
+        views(self, query, |view| view.parent_job().is_none()).await
     }
 
     /// The progress of the batch that `id` means, and some of its tasks.
@@ -181,9 +179,8 @@ async fn rows_of<N: NodeApi>(
 
             if let Some(report) = report {
                 let task = TaskView::new(&report, &names);
-                let labels = report.spec.as_ref().and_then(|spec| TaskMetadata::decode(&spec.extra).labels.read());
-                let files = labels.and_then(|mut labels| labels.remove(rc_node_model::map_job::FILES_LABEL));
-                row.name = files.or(task.name);
+                let labels = report.spec.as_ref().map(|spec| JobRef::of(spec).labels()).unwrap_or_default();
+                row.name = labels.map_files().map(str::to_owned).or(task.name);
                 row.device = task.device;
                 row.error = task.error;
                 row.input = input(report.spec.as_ref(), &report.payload, count);

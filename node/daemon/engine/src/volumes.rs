@@ -15,6 +15,7 @@ use rc_node_driver::hooks::TaskObserver;
 use rc_node_driver::report::record_of;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_set_aside;
+use rc_node_model::job::JobRef;
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_types::volume::{VolumeUse, short_hash, volume_settings};
@@ -22,7 +23,6 @@ use rc_node_notify::TroubleReport;
 use rc_node_streams::network::PeerStream;
 use rc_node_volumes::{ClusterPicture, VolumeDemand, VolumeEvent, VolumeHost, VolumeRegistry};
 use rc_scheduler::TaskId;
-use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::{could_run, has_software};
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, is_full_for, volume_permission, without_volume};
 use rc_scheduler::{CommandRefusal, DeviceId, DeviceRecord, ExplanationRow, NewTask, Reason, SchedulerView, TaskSpec};
@@ -209,7 +209,7 @@ enum VolumeAuthor {
 
 /// Each volume with the first of these tasks that names it. The run of a schedule creates none.
 fn named_volumes(tasks: &[NewTask]) -> BTreeMap<String, &NewTask> {
-    let is_run = |task: &NewTask| task.spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+    let is_run = |task: &NewTask| JobRef::of(&task.spec).is_scheduled();
     let users = tasks.iter().rev().filter(|task| volume_permission(&task.spec).is_some() && !is_run(task));
     users.filter_map(|task| Some((VolumeUse::of(&CommandPayload::decode(&task.payload))?.name, task))).collect()
 }

@@ -1,11 +1,10 @@
-//! Groups tasks into the jobs that people know, and describes their troubles.
+//! Decides which failed tasks share one notification, and describes their failure.
 
 use crate::notifier::Notifier;
 use crate::trouble::{TASK_FAILED, TroubleReport, short_name};
 use rc_node_model::api::{DeviceNames, ScheduleTrouble, input};
-use rc_node_model::capabilities::MAP_CAPABILITY;
-use rc_node_model::conventions::{MAP_LABEL, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, WATCHED_TIME};
-use rc_node_model::map_job::{JOB_LABEL, job_of_agent};
+use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, WATCHED_TIME};
+use rc_node_model::job::{JobId, JobRef};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::trace::TaskTrace;
@@ -18,10 +17,13 @@ const TAIL_BYTES: usize = 1_000;
 const TAIL_READ_BYTES: usize = 16 << 10;
 const ESCAPE: char = '\u{1b}';
 
-/// The job that a task belongs to. A job has one trouble, however many of its tasks fail.
+/// The trouble that a task's failure counts toward. A job has one trouble, however many of its tasks fail. The runs of a
+/// schedule share one, and so do the runs of the same `map` command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TaskJob {
+    /// The job of the task.
+    pub id: JobId,
     /// The key of its trouble.
     pub key: String,
     /// The part of the job that must succeed as a whole: a batch, a `map`, or the task.
@@ -32,36 +34,36 @@ pub struct TaskJob {
     pub schedule: Option<String>,
     /// The label of a `map`, which itself says when it has succeeded.
     pub(crate) map: Option<String>,
-    /// The job of that `map`, or of this agent.
-    pub map_job: Option<BatchId>,
+    /// The command line of that `map`.
+    map_line: Option<String>,
     /// The value of the label `notify`.
-    wish: Option<String>,
+    notify_label: Option<String>,
 }
 
 impl TaskJob {
     /// The job of a task.
     pub fn of(task: TaskId, spec: &TaskSpec) -> Self {
-        let mut labels = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read().unwrap_or_default();
-        let map = labels.remove(MAP_LABEL);
-        let wish = labels.remove(NOTIFY_LABEL);
-        // The later parts of a large batch are submitted when nobody watches any more.
-        let is_later = spec.batch.is_some_and(|place| place.batch.part().is_some_and(|part| part > 1));
-        let wish = wish.filter(|wish| !is_later || wish != NOTIFY_IF_LONG);
-        let batch = spec.batch.map(|place| place.batch.whole());
+        let job = JobRef::of(spec);
+        let labels = job.labels();
+        let batch = job.batch();
+        let map = labels.map_identity().filter(|_| batch.is_none());
 
-        let run = match (batch, &map) {
+        let run = match (batch, map) {
             (Some(batch), _) => format!("batch/{batch}"),
             (None, Some(map)) => Self::key_of_map(map),
             (None, None) => format!("task/{task}"),
         };
 
-        let schedule = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/")?.split_once('/'));
-        let schedule = schedule.map(|(id, _)| id.to_owned());
-        let key = schedule.as_deref().map_or_else(|| run.clone(), Self::key_of_schedule);
-        let is_agent = spec.required_permissions.contains(MAP_CAPABILITY);
-        let map_job = labels.get(JOB_LABEL).and_then(|id| id.parse().ok()).or(is_agent.then(|| job_of_agent(task)));
-        let map = if batch.is_none() { map } else { None };
-        Self { key, run, batch, schedule, map, map_job, wish }
+        Self {
+            id: job.id(task),
+            key: job.schedule().map_or_else(|| run.clone(), Self::key_of_schedule),
+            run,
+            batch,
+            schedule: job.schedule().map(str::to_owned),
+            map: map.map(str::to_owned),
+            map_line: map.map(|identity| labels.map_line().unwrap_or(identity).to_owned()),
+            notify_label: notify_label(spec),
+        }
     }
 
     /// The key for the failures of a schedule's runs.
@@ -76,12 +78,20 @@ impl TaskJob {
 
     /// Whether people want to know of a failure that comes this long after the submission.
     pub fn is_reported(&self, age_ms: u64) -> bool {
-        match self.wish.as_deref() {
+        match self.notify_label.as_deref() {
             Some(NOTIFY_OFF) => false,
             Some(NOTIFY_IF_LONG) => u128::from(age_ms) >= WATCHED_TIME.as_millis(),
             _ => true,
         }
     }
+}
+
+/// The value of a task's label `notify`, if it applies.
+fn notify_label(spec: &TaskSpec) -> Option<String> {
+    let value = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read()?.remove(NOTIFY_LABEL)?;
+    // The later parts of a large batch are submitted when nobody watches any more.
+    let is_later_part = spec.batch.is_some_and(|place| place.batch.part().is_some_and(|part| part > 1));
+    (!is_later_part || value != NOTIFY_IF_LONG).then_some(value)
 }
 
 /// Describes a failed task. `group` is the name of its schedule, batch or flow.
@@ -103,9 +113,7 @@ pub fn failure_report(
 
     let own = short_name(&name.clone().or_else(line).unwrap_or_else(|| id.clone()));
     let schedule = job.schedule.as_ref().and(group.clone());
-    let group = group.or_else(|| {
-        job.map.as_ref().map(|label| format!("map {}", label.rsplit_once(" #").map_or(&label[..], |(line, _)| line)))
-    });
+    let group = group.or_else(|| job.map_line.as_ref().map(|line| format!("map {line}")));
     let group = short_name(&group.or_else(|| job.batch.map(|batch| format!("batch {batch}"))).unwrap_or(own.clone()));
     let device = task.device.map(|device| devices.name(device));
     let title = device.as_ref().map_or(format!("{group} failed"), |device| format!("{group} failed on {device}"));
@@ -113,7 +121,7 @@ pub fn failure_report(
     let message = task.error.as_ref().map_or("", |(_, message)| message);
     let cause = if message.is_empty() { class } else { message };
     let cause = if own == group { cause.to_owned() } else { format!("{own}: {cause}") };
-    let batch = job.map_job.or(job.batch);
+    let batch = job.id.batch();
     let hint = batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node show {batch}"));
     let report = TroubleReport { device, output: output.lines(), ..TroubleReport::new(TASK_FAILED, &title, &cause) };
 

@@ -166,24 +166,6 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
     permissions.into_iter().filter(is_granted).cloned().collect()
 }
 
-/// The label that the tasks of one `map` command share, so that their failures are one notification.
-#[doc(hidden)]
-pub const MAP_LABEL: &str = "map";
-/// The label that the commands of another client's job share, so that they are placed like those of a `map`.
-pub(crate) const CLIENT_JOB_LABEL: &str = "rc-job";
-/// The same for a client that repeats failed work itself, as Python's executor does.
-pub(crate) const POOL_LABEL: &str = "rc-pool";
-/// The label with the number of calls in such a task. With it, the client allows backups of the task.
-pub(crate) const CALLS_LABEL: &str = "rc-calls";
-/// The label with the number of commands that such a job has after this one.
-#[doc(hidden)]
-pub const FOLLOWING_LABEL: &str = "map-following";
-/// The label with the bytes by which their inputs are smaller, on average.
-#[doc(hidden)]
-pub const SMALLER_LABEL: &str = "map-smaller-by";
-/// The start of the idempotency keys of `watch`.
-#[doc(hidden)]
-pub const WATCH_KEY_PREFIX: &str = "watch-";
 /// The variable with the bytes of memory that a task has reserved.
 #[doc(hidden)]
 pub const MEMORY_VARIABLE: &str = "RC_MEMORY";

@@ -21,6 +21,7 @@ pub mod headers;
 pub mod health;
 pub mod inline_files;
 pub mod interpolate;
+pub mod job;
 mod lazy_field;
 pub mod log_event;
 pub mod map_job;

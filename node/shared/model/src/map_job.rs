@@ -11,23 +11,13 @@
 
 use crate::api::{BatchView, InvalidRequest};
 use rc_node_base::units::show_duration;
-use rc_scheduler::{BatchId, TaskId};
+use rc_scheduler::TaskId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use rc_scheduler::retention::job_of_agent;
-
-/// The `kind` of a job in the list of batches.
-pub const MAP_KIND: &str = "map";
-/// The label of a command with the id of its job.
-pub const JOB_LABEL: &str = "map-job";
-/// The label with its number, unless it is in a batch.
-pub const NUMBER_LABEL: &str = "map-number";
-/// The label with the files of a command that has the name of its job.
-pub const FILES_LABEL: &str = "map-files";
 /// Most reports of a job: with its head, they fill a batch.
 pub const REPORTS_MAX: u32 = 9_999;
 /// Most commands that a report lists.
@@ -41,20 +31,6 @@ pub const AGENT_FILES: [&str; 3] = [".rc-node", ".from-node", ".to-node"];
 pub const JOBS_DIR: &str = "map-jobs";
 /// The extension of the file whose lock the process of a job holds. It has the latest [`MapProgress`].
 pub const LOCK_EXTENSION: &str = "lock";
-
-const DETACHED_PREFIX: &str = "map/";
-
-/// The name of the batch with the commands that a job has left to the cluster.
-#[must_use]
-pub fn detached_batch_name(job: BatchId) -> String {
-    format!("{DETACHED_PREFIX}{job}")
-}
-
-/// The job that a batch with this name belongs to.
-#[must_use]
-pub fn job_of_batch(name: &str) -> Option<BatchId> {
-    name.strip_prefix(DETACHED_PREFIX)?.parse().ok()
-}
 
 /// The devices with the number of their files, the busiest first.
 #[must_use]

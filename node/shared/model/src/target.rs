@@ -5,9 +5,8 @@
 
 use crate::api::{BatchView, TaskDetail};
 use crate::command_payload::CommandPayload;
-use crate::map_job::{JOB_LABEL, MAP_KIND, job_of_agent, job_of_batch};
+use crate::job::{JobKind, JobLabels, job_of_agent};
 use crate::problem::{ApiProblem, ErrorCode};
-use crate::task_metadata::TaskMetadata;
 use rc_node_base::names::is_same;
 use rc_scheduler::TaskId;
 use serde::{Deserialize, Serialize};
@@ -82,7 +81,7 @@ async fn whole_job<L: TargetLookup>(lookup: &mut L, text: &str) -> Result<Option
         Err(error) => return Err(error),
     };
 
-    Ok(Some(match batch.name.as_deref().and_then(job_of_batch) {
+    Ok(Some(match batch.parent_job() {
         Some(map) => lookup.batch(&map.to_string()).await.unwrap_or(batch),
         None => batch,
     }))
@@ -100,7 +99,7 @@ async fn beside_task<L: TargetLookup>(lookup: &mut L, text: &str, task: &TaskDet
     let found = if is_last(text) && !wants_map { None } else { whole_job(lookup, text).await.ok().flatten() };
     let has_name = found.as_ref().and_then(|job| job.name.as_ref()).is_some_and(|name| is_same(name, text));
     let is_newer = found.as_ref().is_some_and(|job| job.submitted_at > task.submitted_at);
-    let is_map = found.as_ref().is_some_and(|job| job.kind == MAP_KIND);
+    let is_map = found.as_ref().is_some_and(|job| job.job_kind() == JobKind::Map);
 
     // The commands of a `map` carry the name of their job.
     if (map.is_some() && has_name) || (wants_map && is_map && is_newer) {
@@ -132,5 +131,5 @@ fn map_of(task: &TaskDetail) -> Option<String> {
     if is_agent(task) {
         return Some(job_of_agent(task.task_id.parse().ok()?).to_string());
     }
-    TaskMetadata::decode(task.extra.as_ref()?.get().as_bytes()).labels.read()?.remove(JOB_LABEL)
+    JobLabels::decode(task.extra.as_ref()?.get().as_bytes()).map_id().map(str::to_owned)
 }

@@ -1,13 +1,11 @@
 //! The lengths of the blobs that a task reads, for its placement. A specification has those of the blobs that it names,
 //! and a payload may state some; the device that accepts the task notes the others in its metadata.
 
-use crate::conventions::{
-    CALLS_LABEL, CLIENT_JOB_LABEL, FOLLOWING_LABEL, MAP_LABEL, POOL_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX,
-};
+use crate::job::JobRef;
 use crate::task_metadata::TaskMetadata;
 use rc_node_base::text::mentions;
 use rc_scheduler::reservation::CORES_FIELD;
-use rc_scheduler::{BlobHash, BlobSizes, JobPlace, LARGE_DATA_BYTES, TaskSpec};
+use rc_scheduler::{BlobHash, BlobSizes, LARGE_DATA_BYTES, TaskSpec};
 use serde::Deserialize;
 
 /// Keys of [`TaskMetadata`].
@@ -70,7 +68,8 @@ pub fn note_estimates(spec: &mut TaskSpec, compressed: &BlobSizes, work_bytes: u
     if !compressed.is_empty() {
         note(spec, COMPRESSED_KEY, &serde_json::json!(compressed));
     }
-    if (spec.batch.is_some() || job_place(spec).is_some()) && work_bytes != total(&input_sizes(spec, &[])) {
+    if (spec.batch.is_some() || JobRef::of(spec).placement().is_some()) && work_bytes != total(&input_sizes(spec, &[]))
+    {
         note(spec, WORK_KEY, &work_bytes.into());
     }
 }
@@ -95,44 +94,6 @@ fn note(spec: &mut TaskSpec, key: &str, value: &serde_json::Value) {
         None => return,
     };
     spec.extra = [&extra[..at], field.as_bytes(), &extra[at..]].concat().into();
-}
-
-/// The place of a command in a job that its client submits bit by bit.
-#[must_use]
-pub fn job_place(spec: &TaskSpec) -> Option<JobPlace> {
-    if spec.task_type != "command" {
-        return None;
-    }
-    let mut place = JobPlace::default();
-    // A label would change the ids of its tasks, so all runs of `watch` count as one job.
-    if is_of_watch(spec) {
-        place.is_endless = true;
-        place.may_repeat = true;
-        return Some(place);
-    }
-
-    let labels = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read()?;
-    let name = [MAP_LABEL, CLIENT_JOB_LABEL, POOL_LABEL].into_iter().find_map(|label| labels.get(label))?;
-    let number = |label| labels.get(label).and_then(|number| number.parse().ok()).unwrap_or(0);
-    place.job = u64::from_le_bytes(*blake3::hash(name.as_bytes()).as_bytes().first_chunk()?);
-    place.following = number(FOLLOWING_LABEL);
-    place.smaller_by = number(SMALLER_LABEL);
-    place.calls = number(CALLS_LABEL);
-    place.may_repeat = labels.contains_key(CLIENT_JOB_LABEL);
-    Some(place)
-}
-
-/// Whether a task is a command of `watch`.
-#[must_use]
-pub fn is_of_watch(spec: &TaskSpec) -> bool {
-    let is_hash = |rest: &str| rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
-    spec.idempotency_key.as_ref().and_then(|key| key.strip_prefix(WATCH_KEY_PREFIX)).is_some_and(is_hash)
-}
-
-/// Whether a task is a command of `map`.
-#[must_use]
-pub fn is_of_map(spec: &TaskSpec) -> bool {
-    TaskMetadata::mentioning(spec, b"\"map\"").labels.read().is_some_and(|labels| labels.contains_key(MAP_LABEL))
 }
 
 #[cfg(test)]

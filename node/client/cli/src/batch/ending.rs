@@ -12,7 +12,6 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::BatchView;
-use rc_node_model::map_job::MAP_KIND;
 use tokio::time::Instant;
 
 /// A wait for a job that is over, whether or not the job is.
@@ -73,7 +72,7 @@ impl JobEnding {
             return None;
         }
 
-        let noun = if view.kind == MAP_KIND { "file" } else { "task" };
+        let noun = view.job_kind().unit();
         let plural = if view.completed == 1 { "" } else { "s" };
         let mut line = format!("rc-node: {} {noun}{plural} done", view.completed);
         if let Some(began) = self.began {

@@ -12,7 +12,8 @@ use crate::session::NodeSession;
 use crate::width::clip;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, FORGOTTEN, WAITING};
-use rc_node_model::map_job::{JOB_LABEL, MAP_KIND, MapProgress};
+use rc_node_model::job::JobLabels;
+use rc_node_model::map_job::MapProgress;
 use rc_node_model::routes::{
     BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, MAP_JOB, NOT_LIVE, RESULT, TASK,
 };
@@ -38,7 +39,7 @@ pub(crate) async fn batch_meant(session: &mut NodeSession, id: String) -> Result
     }
     let last = crate::follow::job::look(session, &id, TaskSelection::None, 1).await?;
     let keeps_results = |it: MapProgress| it.detached.is_some() || it.commands.iter().any(|it| it.task_id.is_some());
-    if last.kind != MAP_KIND
+    if !last.job_kind().writes_own_results()
         || !last.is_over()
         || keeps_results(session.client.call(MAP_JOB.of(&last.batch_id)).await?.progress)
     {
@@ -49,7 +50,7 @@ pub(crate) async fn batch_meant(session: &mut NodeSession, id: String) -> Result
         .client
         .call(BATCHES.call().query(&BatchListQuery { limit: Some(crate::follow::job::BATCHES_MAX) }))
         .await?;
-    let Some(batch) = all.into_iter().find(|batch| batch.kind != MAP_KIND) else { return Ok(id) };
+    let Some(batch) = all.into_iter().find(|batch| !batch.job_kind().writes_own_results()) else { return Ok(id) };
     ProgressReporter::stderr().notice(&format!("the last map keeps no results; this is the batch {}", batch.batch_id));
     Ok(batch.batch_id)
 }
@@ -174,7 +175,7 @@ fn fill_from_counts(
     view: &BatchView,
     uncounted: &mut BTreeMap<String, usize>,
 ) -> io::Result<()> {
-    let mut states = Vec::from_iter(uncounted.iter_mut().filter(|_| view.kind == MAP_KIND));
+    let mut states = Vec::from_iter(uncounted.iter_mut().filter(|_| view.job_kind().counts_files()));
     states.sort_by_key(|(word, _)| Status::from_word(word) != Some(Status::Completed));
     for (word, files) in states {
         let mut row = TaskResult::default();
@@ -228,8 +229,8 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
     let mut extra = detail.extra.as_deref().map_or("", RawValue::get).to_owned();
     let mut payload = detail.payload.as_deref().map_or("", RawValue::get);
     // The names of its files say more than the script that `map` has written.
-    if let Some(mut fields) =
-        serde_json::from_str::<Value>(&extra).ok().filter(|it| it["labels"][JOB_LABEL].is_string())
+    if JobLabels::decode(extra.as_bytes()).map_id().is_some()
+        && let Ok(mut fields) = serde_json::from_str::<Value>(&extra)
     {
         fields["name"] = task.name.clone().into();
         extra = fields.to_string();

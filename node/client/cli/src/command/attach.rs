@@ -12,7 +12,6 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_client::follow::job_view;
 use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{HISTORY, NOT_LIVE, TASK};
 
 pub(super) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
@@ -21,7 +20,7 @@ pub(super) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, Cl
         job::resolve(&mut session, &args.id, JobIntent::Attach).await.map_err(as_internal_error)?;
     let Some(mut job) = job else { return attach_task(paths, session, &id).await };
 
-    let code = if job.kind == MAP_KIND {
+    let code = if job.job_kind().writes_own_results() {
         let run = crate::map::last_run(&mut session.client, &id).await.map_err(as_internal_error)?;
         let code =
             crate::map::attach(paths, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;

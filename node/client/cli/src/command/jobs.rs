@@ -9,6 +9,7 @@ use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{JobOverview, JobView};
+use rc_node_model::job::JobKind;
 use rc_node_model::routes::{BATCHES, JOB_OVERVIEW, JOBS, JobListQuery};
 use rc_scheduler::Status;
 use std::collections::BTreeMap;
@@ -97,7 +98,7 @@ impl TableRow for JobView {
             _ if self.fetch_line.is_some() && style.columns.is_some() => {
                 StyledCell::new(format!("{}, results wait", counts.join(", ")))
             }
-            Some(word) if self.kind == "task" => StyledCell::status(word),
+            Some(word) if self.job_kind() == JobKind::Task => StyledCell::status(word),
             _ => StyledCell::new(counts.join(", ")),
         };
         let left = if by_status.contains_key(Status::Running.word()) { self.eta_seconds } else { None };

@@ -8,7 +8,7 @@ use crate::output::FormatPrinter;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::resolve::JobIntent;
-use rc_node_model::map_job::JOB_LABEL;
+use rc_node_model::job::JobLabels;
 use rc_node_model::routes::{MAP_JOB, NOT_LIVE, RETRY, TASK};
 
 pub(super) async fn retry(paths: &NodePaths, args: CancelArgs, is_fresh: bool) -> Result<u8, CliError> {
@@ -41,8 +41,9 @@ pub(super) async fn retry(paths: &NodePaths, args: CancelArgs, is_fresh: bool) -
 /// The `map` or `exec` that would have written the files of a task has ended, so this names the line that does.
 async fn tell_of_files(session: &mut NodeSession, id: &str) -> Option<()> {
     let extra = session.client.call(TASK.of(id).query(&NOT_LIVE)).await.ok()?.extra?;
+    let labels = JobLabels::decode(extra.get().as_bytes());
     let extra: serde_json::Value = serde_json::from_str(extra.get()).ok()?;
-    let map = match extra["labels"][JOB_LABEL].as_str() {
+    let map = match labels.map_id() {
         Some(map) => Some(session.client.call(MAP_JOB.of(map)).await.ok()?),
         None => None,
     };

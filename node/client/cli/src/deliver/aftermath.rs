@@ -8,7 +8,6 @@ use crate::output::short_id;
 use crate::progress::ProgressReporter;
 use rc_node_client::deliver::{OutputFiles, failure_hint};
 use rc_node_model::api::ResultView;
-use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{BATCH, BatchQuery, DISMISS_FAILURES, RESULT};
 use rc_scheduler::Status;
 
@@ -76,7 +75,8 @@ async fn name_files_once(client: &mut ApiClient, batch: &str, ids: &[String]) {
 /// The ids of the first tasks of a batch: `all` or the `failed` ones. `map` has written the files of its own.
 pub(crate) async fn tasks_of(client: &mut ApiClient, batch: &str, which: &str) -> Vec<String> {
     let query = BatchQuery { tasks: Some(which.to_owned()), limit: Some(READ_MAX), from: None };
-    let view = client.call(BATCH.of(batch).query(&query)).await.ok().filter(|view| view.kind != MAP_KIND);
+    let view =
+        client.call(BATCH.of(batch).query(&query)).await.ok().filter(|view| !view.job_kind().writes_own_results());
     view.into_iter().flat_map(|view| view.tasks).map(|task| task.task_id).collect()
 }
 

@@ -21,7 +21,7 @@ use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::endpoint::ApiEndpoint;
-use rc_node_model::map_job::{MAP_KIND, MapJobView};
+use rc_node_model::map_job::MapJobView;
 use rc_node_model::routes::{
     BATCH, BATCH_REMARKS, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, MAP_JOB, NOT_LIVE, RETRY_BATCH,
     RetryQuery, TASK,
@@ -109,7 +109,7 @@ pub(crate) async fn print<W: std::io::Write>(
     }
 
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
-    let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
+    let job = delivery_of(session, view).await?;
     let has_ends = is_for_people && view.completed + view.failed > 0;
     let usage = if has_ends && job.is_none() { usage::total(session, view).await } else { None };
     let batch = job.as_ref().map_or(Some(&view.batch_id), |job| job.progress.detached.as_ref().map(|it| &it.batch_id));
@@ -133,6 +133,14 @@ pub(crate) async fn print<W: std::io::Write>(
     Ok(())
 }
 
+/// The device that gets the results of a job, and the results that wait for it; `None` if the user fetches the results.
+async fn delivery_of(session: &mut NodeSession, view: &BatchView) -> Result<Option<MapJobView>, CliError> {
+    if !view.job_kind().writes_own_results() {
+        return Ok(None);
+    }
+    Ok(Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?))
+}
+
 /// Prints the remarks about a job whose details are not shown.
 async fn tell_remarks(session: &mut NodeSession, view: &BatchView) {
     // An older node does not know the route.
@@ -140,9 +148,7 @@ async fn tell_remarks(session: &mut NodeSession, view: &BatchView) {
     for text in remarks.lines() {
         ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
     }
-    if view.kind == MAP_KIND
-        && let Ok(job) = session.client.call(MAP_JOB.of(&view.batch_id)).await
-    {
+    if let Ok(Some(job)) = delivery_of(session, view).await {
         tell_of_results(&job);
     }
 }
@@ -173,7 +179,8 @@ pub(crate) async fn wait_for<W: std::io::Write>(
     match wait_over(session, id, timeout, "batch").await? {
         BatchWaitOutcome::Code(code) => Ok(code),
         BatchWaitOutcome::Over(view) => {
-            let shows_outputs = output.is_for_terminal() && view.kind != MAP_KIND;
+            let has_outputs = !view.job_kind().writes_own_results();
+            let shows_outputs = output.is_for_terminal() && has_outputs;
             if shows_outputs {
                 // The batch's outcome counts, also if an output is missing.
                 match results::print(session, &view.batch_id, ResultsFormat::Table, LISTED).await {
@@ -192,7 +199,7 @@ pub(crate) async fn wait_for<W: std::io::Write>(
             let view = look(session, &view.batch_id, tasks, limit).await?;
             output.look_at_the_clock();
             print(session, output, &view).await?;
-            if output.format() == OutputFormat::Table && !shows_outputs && view.kind != MAP_KIND {
+            if output.format() == OutputFormat::Table && !shows_outputs && has_outputs {
                 ProgressReporter::stderr().notice(&format!("the outputs: rc-node batch results {}", view.batch_id));
             }
             Ok(over_code(&view))
@@ -377,7 +384,8 @@ pub(crate) fn tell_of_results(job: &MapJobView) {
 
 /// Whether files went along with the first failed task of a batch or a flow.
 async fn has_failed_with_files(session: &mut NodeSession, id: &str) -> Option<bool> {
-    let view = look(session, id, TaskSelection::Failed, 1).await.ok().filter(|view| view.kind != MAP_KIND)?;
+    let view =
+        look(session, id, TaskSelection::Failed, 1).await.ok().filter(|view| !view.job_kind().writes_own_results())?;
     let payload = session.client.call(TASK.of(&view.tasks.first()?.task_id).query(&NOT_LIVE)).await.ok()?.payload?;
     Some(!CommandPayload::decode(payload.get().as_bytes()).files.is_unset())
 }

@@ -9,7 +9,7 @@ use rc_node_client::follow::job_view;
 use rc_node_map::sent::StoredJob;
 use rc_node_map::subject::{CommandSubject, ValueRule};
 use rc_node_model::api::BatchView;
-use rc_node_model::map_job::MAP_KIND;
+use rc_node_model::job::JobKind;
 use rc_node_model::routes::RESULT;
 use rc_scheduler::{Status, shell_word};
 
@@ -20,7 +20,7 @@ pub(crate) async fn retry(
 ) -> Result<u8, CliError> {
     let no_map =
         || CliError::usage("--fresh needs a map that `rc-node jobs` lists", "repeat any other command as you typed it");
-    let view = job.filter(|job| job.kind == MAP_KIND).ok_or_else(no_map)?;
+    let view = job.filter(|job| job.job_kind() == JobKind::Map).ok_or_else(no_map)?;
     let map = last_run(&mut session.client, &view.batch_id).await?;
     let id = map.batch_id.parse().unwrap_or_default();
     if map.attach_line.is_some() || !view.is_over() {

@@ -16,6 +16,7 @@ use rc_node_map::subject::CommandSubject;
 use rc_node_map::walk::WalkOmission;
 use rc_node_map::work::task_name;
 use rc_node_model::api::BatchView;
+use rc_node_model::job::seconds_left;
 use rc_node_model::map_job::{LISTED_COMMANDS_MAX, ListedCommand, MapProgress};
 use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::RESULT;
@@ -181,8 +182,8 @@ impl MapReport {
 
     fn time_left(&self, total: usize) -> Option<Duration> {
         let left = total.saturating_sub(self.handled());
-        let seconds = self.began.elapsed().as_secs_f64() / self.ended() as f64 * left as f64;
-        (self.ended() > 0 && left > 0).then(|| Duration::from_secs_f64(seconds.min(1e9)))
+        let seconds = seconds_left(self.ended() as f64, left as f64, self.began.elapsed().as_secs_f64())?;
+        (left > 0).then(|| Duration::from_secs_f64(seconds.min(1e9)))
     }
 
     /// The report for the cluster, while the commands of so many files are `running`.

@@ -3,7 +3,7 @@
 use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
-use rc_node_model::map_job::MAP_KIND;
+use rc_node_model::job::JobKind;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::states::BatchCount;
 use rc_scheduler::Reason;
@@ -45,7 +45,9 @@ impl TableRow for BatchView {
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         vec![
             StyledCell::new(&self.batch_id),
-            StyledCell::some(self.name.as_ref().or(self.description.as_ref().filter(|_| self.kind == MAP_KIND))),
+            StyledCell::some(
+                self.name.as_ref().or(self.description.as_ref().filter(|_| self.job_kind() == JobKind::Map)),
+            ),
             StyledCell::new(&self.kind),
             StyledCell::new(self.total.to_string()),
             StyledCell::new(percent(self)),
@@ -64,10 +66,7 @@ impl DetailCard for BatchView {
     }
     fn lines(&self, _: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let mut lines = vec![
-            (
-                ["flow", MAP_KIND].into_iter().find(|kind| self.kind == *kind).unwrap_or("batch"),
-                StyledCell::new(&self.batch_id),
-            ),
+            (self.job_kind().word(), StyledCell::new(&self.batch_id)),
             ("name", StyledCell::some(self.name.as_ref())),
             ("description", StyledCell::some(self.description.as_ref())),
             ("completed", StyledCell::new(format!("{} of {} ({})", self.completed, self.total, percent(self)))),

@@ -11,15 +11,14 @@ use rc_node_model::capabilities::{
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, is_followed, keeps_files};
 use rc_node_model::guest_mark::marked_guest;
+use rc_node_model::job::JobRef;
 use rc_node_model::privacy::is_private;
-use rc_node_model::task_data::{is_of_map, job_place};
 use rc_node_model::task_limits::SandboxOptions;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_model::warm::affinity_key;
 use rc_node_store::blobs::TaskParties;
-use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
@@ -60,7 +59,7 @@ pub(crate) fn of(
 
 /// See [`AttemptScope::is_own_job`]. Any device submits the runs of schedules and the replicas of services.
 pub fn is_own_job(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    let is_scheduled = start.spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+    let is_scheduled = JobRef::of(&start.spec).is_scheduled();
     let is_for_others = is_scheduled || is_replica(&start.spec) || guest_of(start.task, view).is_some();
     acceptor(start, view) == Some(view.me()) && !is_for_others
 }
@@ -69,7 +68,9 @@ pub fn is_own_job(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
 fn has_transient_results(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     let spec = &*start.spec;
     let may_run_again = !TaskTraits::of(spec).has_outside_effects();
-    !keeps_files(spec) && is_of_map(spec) && (acceptor(start, view) == Some(view.me()) || may_run_again)
+    !keeps_files(spec)
+        && JobRef::of(spec).is_map_command()
+        && (acceptor(start, view) == Some(view.me()) || may_run_again)
 }
 
 fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<'_>) -> RerunOptions {
@@ -101,10 +102,10 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
 
     // `job` does not depend on `is_bulk`.
     let is_bulk = false;
-    let job = TaskTraits::in_job(spec, job_place(spec), is_bulk).job;
+    let job = TaskTraits::in_job(spec, JobRef::of(spec).placement(), is_bulk).job;
     // A task with an idempotency key does not say whether its submitter follows the output, so that is assumed. The
     // keys of a schedule's runs do not count, because they are not a user's.
-    let has_users_key = spec.idempotency_key.as_ref().is_some_and(|key| !key.starts_with(RUN_KEY_PREFIX));
+    let has_users_key = spec.idempotency_key.is_some() && !JobRef::of(spec).is_scheduled();
 
     RerunOptions {
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
@@ -218,7 +219,7 @@ fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     }
 
     // A command of `map` may come from a guest's agent. Versions since 0.4.0 are recognised by `HERE_CAPABILITY`.
-    !has_guests(view) || (!is_of_map(&start.spec) && has_capability(view, device, HERE_CAPABILITY))
+    !has_guests(view) || (!JobRef::of(&start.spec).is_map_command() && has_capability(view, device, HERE_CAPABILITY))
 }
 
 fn has_guests(view: SchedulerView<'_>) -> bool {
@@ -232,7 +233,7 @@ fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
         return false;
     }
 
-    let may_be_forwarded = start.spec.idempotency_key.is_some() || is_of_map(&start.spec);
+    let may_be_forwarded = start.spec.idempotency_key.is_some() || JobRef::of(&start.spec).is_map_command();
     may_be_forwarded || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device))
 }
 

@@ -7,9 +7,9 @@
 use crate::event_loop::state::Driver;
 use crate::handle::DriverHandle;
 use rc_node_base::clock;
+use rc_node_model::job::JobRef;
 use rc_node_model::reports::DriverError;
 use rc_node_model::routes::RestartDrainView;
-use rc_node_model::task_data::job_place;
 use rc_scheduler::retention::AGENT_PERMISSION;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::suspension::SuspensionCause;
@@ -131,7 +131,7 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
 
         // Only `job` is read from the traits, and it does not depend on this flag.
         let is_bulk = false;
-        if let Some(job) = TaskTraits::in_job(spec, job_place(spec), is_bulk).job {
+        if let Some(job) = TaskTraits::in_job(spec, JobRef::of(spec).placement(), is_bulk).job {
             // If an earlier attempt lacked a program, the other commands of the job may need this device as well.
             let mut failures = view.record(task).into_iter().flat_map(|record| record.failures());
             work.needs_this_device |=

@@ -4,7 +4,8 @@
 use rc_node_base::text::mentions;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::interpolate::{fill, used_names};
-use rc_node_model::task_data::{input_sizes, job_place, note_estimates, note_input_sizes, wire_sizes, work_bytes};
+use rc_node_model::job::JobRef;
+use rc_node_model::task_data::{input_sizes, note_estimates, note_input_sizes, wire_sizes, work_bytes};
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
@@ -18,7 +19,7 @@ const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
 pub(crate) const DATA_READER: DataReader =
-    DataReader { inputs, results, warm: affinity_key, job: job_place, work: work_bytes };
+    DataReader { inputs, results, warm: affinity_key, job: |spec| JobRef::of(spec).placement(), work: work_bytes };
 
 fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()

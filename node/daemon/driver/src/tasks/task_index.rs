@@ -4,8 +4,7 @@
 use crate::hooks::{TaskObservers, TaskVeto};
 use crate::tasks::overdue::StartDeadlines;
 use crate::tasks::system_tasks::{SystemTaskCounts, SystemTasks, is_user_task, newest_of_user, task_of};
-use rc_node_model::api::BatchHead;
-use rc_node_model::map_job::job_of_batch;
+use rc_node_model::job::JobRef;
 use rc_scheduler::{BatchId, Fact, SchedulerEvent, SchedulerView, TaskId};
 
 /// The indexes over the tasks on this device.
@@ -32,14 +31,7 @@ impl StartedJob {
     /// The job that begins with this task; `None` unless it is the first task of a batch. The numbered parts in which a
     /// large batch is submitted begin no job.
     fn beginning_with(task: TaskId, view: SchedulerView<'_>) -> Option<Self> {
-        let spec = view.spec(task)?;
-        let position = spec.batch?;
-        if position.index != 0 || position.batch.whole() != position.batch {
-            return None;
-        }
-
-        // The name of the batch may say that it belongs to a `map`. The id of that job counts then.
-        let id = BatchHead::of(spec).name.as_deref().and_then(job_of_batch).unwrap_or(position.batch);
+        let id = JobRef::of(view.spec(task)?).begun_job()?;
         Some(Self { id, first_task: task })
     }
 }

@@ -3,9 +3,10 @@
 
 use super::tasks::{ended_ms, failed_tasks, groups};
 use crate::handle::NodeApi;
-use crate::jobs::{job_of, never_run};
+use crate::jobs::never_run;
 use crate::operations::ClusterOperations;
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;
+use rc_node_model::job::JobId;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::{NewTask, TaskSpec};
@@ -29,10 +30,9 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn dismiss_failures(&self, ids: &BTreeSet<String>) -> Result<usize, ApiProblem> {
         let failed = failed_tasks(self).await?;
-        let is_named = |task: &&TaskReport| {
-            ids.contains(&task.id.to_string()) || job_of(task).is_some_and(|job| ids.contains(&job.to_string()))
-        };
-        let mut jobs = groups(failed.iter(), |task| job_of(task).ok_or(task.id));
+        let is_named =
+            |task: &&TaskReport| ids.contains(&task.id.to_string()) || ids.contains(&JobId::of(task).to_string());
+        let mut jobs = groups(failed.iter(), JobId::of);
         jobs.retain(|tasks| tasks.iter().all(is_named));
 
         for tasks in &jobs {

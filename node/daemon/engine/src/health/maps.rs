@@ -2,11 +2,12 @@
 
 use super::tasks::short;
 use crate::handle::NodeApi;
-use crate::jobs::{MapJob, as_map_job, job_of};
+use crate::jobs::{MapJob, as_map_job};
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchView, TroubleKind, TroubleSeverity, TroubleView};
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;
 use rc_node_model::health::trouble;
+use rc_node_model::job::JobId;
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::BatchId;
 use std::collections::BTreeSet;
@@ -42,7 +43,7 @@ pub(super) async fn add_waiting_results<N: NodeApi>(
     found: &mut Vec<TroubleView>,
 ) -> Result<(), ApiProblem> {
     let (notes, _) = cluster.node().open_of(MAP_JOB_KEPT_AS.to_owned()).await?;
-    let jobs: BTreeSet<BatchId> = notes.iter().filter_map(job_of).collect();
+    let jobs: BTreeSet<BatchId> = notes.iter().filter_map(|note| JobId::of(note).batch()).collect();
     for id in jobs.into_iter().rev().take(EXAMINED_MAX) {
         let Ok((Some(job), view)) = as_map_job(cluster, id).await else { continue };
         if !view.is_over() || view.completed <= job.progress.completed as usize {

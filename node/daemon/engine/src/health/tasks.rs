@@ -13,10 +13,10 @@ use rc_node_model::api::{TaskView, TroubleKind, TroubleSeverity, TroubleView};
 use rc_node_model::catalog::only_stores;
 use rc_node_model::conventions::keeps_files;
 use rc_node_model::health::trouble;
+use rc_node_model::job::{JobId, JobRef};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{ReasonKind, optional_words};
 use rc_node_model::reports::{AttemptReport, TaskReport};
-use rc_node_model::task_data::is_of_watch;
 use rc_node_notify::TaskJob;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{ErrorClass, Reason, Status};
@@ -35,7 +35,7 @@ pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Resu
     let mut found = Vec::new();
 
     let failed = failed_tasks(cluster).await?;
-    let mut jobs = groups(failed.iter(), |task| crate::jobs::job_of(task).ok_or(task.id)).into_iter();
+    let mut jobs = groups(failed.iter(), JobId::of).into_iter();
     // A job that the user has dealt with takes no place in the list.
     let mut examined = jobs.by_ref().take(5 * LISTED_MAX);
     while found.len() < LISTED_MAX
@@ -65,16 +65,13 @@ pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Resu
     Ok(found)
 }
 
-fn job_of(task: &TaskReport) -> Option<TaskJob> {
-    Some(TaskJob::of(task.id, task.spec.as_ref()?))
-}
-
 pub(super) fn ended_ms(task: &TaskReport) -> u64 {
     task.attempt().and_then(|attempt| attempt.finished_wall_ms).unwrap_or(0).max(task.submitted_wall_ms)
 }
 
 fn is_reported(task: &TaskReport) -> bool {
-    job_of(task).is_some_and(|job| job.schedule.is_none() && job.is_reported(ended_ms(task) - task.submitted_wall_ms))
+    let job = task.spec.as_ref().map(|spec| TaskJob::of(task.id, spec));
+    job.is_some_and(|job| job.schedule.is_none() && job.is_reported(ended_ms(task) - task.submitted_wall_ms))
 }
 
 /// The fresh failures that a notification would report, too.
@@ -136,7 +133,7 @@ async fn failed_job<N: NodeApi>(
     job.at = task.finished_at;
     let cause = Vec::from_iter(task.device.into_iter().chain(task.error.map(|error| error.message))).join(": ");
 
-    let batch_of = crate::jobs::job_of;
+    let batch_of = |task: &TaskReport| JobId::of(task).batch();
     if let Some(batch) = batch_of(tasks[0]).filter(|batch| tasks.iter().all(|task| batch_of(task) == Some(*batch)))
         && let Ok((map, whole)) = as_map_job(cluster, batch).await
     {
@@ -164,7 +161,7 @@ async fn failed_job<N: NodeApi>(
         more => format!("{} and {more} more tasks have failed", job.name),
     };
     job.no_retry = tasks[0].are_files_removed()
-        || tasks[0].spec.as_ref().is_some_and(|spec| !keeps_files(spec) || is_of_watch(spec));
+        || tasks[0].spec.as_ref().is_some_and(|spec| !keeps_files(spec) || JobRef::of(spec).is_watch_command());
     let again = if job.no_retry { ", and type the command again; a retry would not write its files" } else { "" };
     Some(job.saying(title, &cause, format!("see `rc-node show {}`{again}", task.task_id)))
 }
@@ -182,10 +179,8 @@ async fn add_retried<N: NodeApi>(
         };
         task.attempts.iter().any(has_error) && !is_stuck(task) && is_reported(task)
     };
-    for tasks in
-        groups(open.iter().filter(has_failed), |task| crate::jobs::job_of(task).ok_or(task.id)).iter().take(LISTED_MAX)
-    {
-        let job = crate::jobs::job_of(tasks[0]);
+    for tasks in groups(open.iter().filter(has_failed), JobId::of).iter().take(LISTED_MAX) {
+        let job = JobId::of(tasks[0]).batch();
         let mut note =
             about(TroubleKind::TaskFailed, TroubleSeverity::Note, &TaskView::new(tasks[0], names), tasks.len());
         note.batch_id = job.map(|job| job.to_string());

@@ -6,9 +6,9 @@ use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_model::api::is_bad_end;
+use rc_node_model::job::JobRef;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::request::head::BarrierMarks;
-use rc_node_notify::TaskJob;
 use rc_scheduler::{Status, TaskId};
 
 impl<N: NodeApi> ClusterOperations<N> {
@@ -16,7 +16,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
         let report = self.node().task(task).await.ok();
-        let job = match report.as_ref().and_then(|report| TaskJob::of(task, report.spec.as_ref()?).map_job) {
+        let job = match report.as_ref().and_then(|report| JobRef::of(report.spec.as_ref()?).map(task)) {
             Some(job) => MapJob::with_batch(self, job).await.ok().flatten(),
             None => None,
         };

@@ -12,6 +12,7 @@ use rc_node_model::api::{
     flow_tasks, parse_flow,
 };
 use rc_node_model::flow::FlowFileError;
+use rc_node_model::job::JobKind;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery};
@@ -41,7 +42,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// The newest flows.
     #[doc(hidden)]
     pub async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
-        views(self, query, |view| view.kind == "flow").await
+        views(self, query, |view| view.job_kind() == JobKind::Flow).await
     }
 
     /// The flow that `id` means, with all its tasks.

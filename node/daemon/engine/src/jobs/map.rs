@@ -7,7 +7,7 @@ pub(crate) use retries::first_run_of;
 
 use super::parts::never_run;
 use super::state::{BatchState, TaskFilter, is_open};
-use super::{cancel_all, done_to, job_of, rows_of};
+use super::{cancel_all, done_to, rows_of};
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
@@ -16,7 +16,8 @@ use rc_node_model::api::{
     BatchDone, BatchHead, BatchTaskView, BatchView, DeviceNames, ErrorView, InvalidRequest, WAITING, is_bad_end,
 };
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;
-use rc_node_model::map_job::{ListedCommand, MAP_KIND, MapHead, MapJobRequest, MapJobView, MapProgress, job_of_batch};
+use rc_node_model::job::{JobId, JobKind};
+use rc_node_model::map_job::{ListedCommand, MapHead, MapJobRequest, MapJobView, MapProgress};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::retention::RetentionTarget;
@@ -211,7 +212,7 @@ impl MapJob {
     ) -> Result<Option<Self>, ApiProblem> {
         let state_of = |batch| BatchState::of(cluster, batch, TaskFilter::first(0, &[]));
         let mut state = state_of(batch).await?;
-        if let Some(job) = state.view.name.as_deref().and_then(job_of_batch) {
+        if let Some(job) = state.view.parent_job() {
             state = state_of(job).await.unwrap_or(state);
         }
         Self::of(cluster, &state).await
@@ -286,7 +287,7 @@ impl MapJob {
     ) -> BatchView {
         let progress = &self.progress;
         let is_running = self.is_running();
-        let mut view = BatchView { kind: MAP_KIND.to_owned(), by_status: BTreeMap::new(), ..own };
+        let mut view = BatchView { kind: JobKind::Map.word().to_owned(), by_status: BTreeMap::new(), ..own };
         (view.total, view.completed, view.failed, view.cancelled, view.forgotten) = Default::default();
         view.eta_seconds = if is_running { progress.eta_seconds } else { None };
         count(&mut view, Status::Completed.word(), progress.completed as usize);
@@ -357,7 +358,9 @@ impl MapJob {
     /// Whether the process of this job has submitted the task by itself.
     fn is_command(&self, task: &TaskReport) -> bool {
         let is_single = task.spec.as_ref().is_some_and(|spec| spec.batch.is_none());
-        is_single && job_of(task) == Some(self.id) && self.life.as_ref().is_none_or(|life| life.id != task.id)
+        is_single
+            && JobId::of(task) == JobId::Batch(self.id)
+            && self.life.as_ref().is_none_or(|life| life.id != task.id)
     }
 
     /// The rows of the listed commands. Counts those whose tasks have the last word.

@@ -4,8 +4,7 @@ use super::state::TaskFilter;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
-use rc_node_model::map_job::NUMBER_LABEL;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::job::JobRef;
 use rc_scheduler::{BatchId, Status, TaskId};
 use std::collections::BTreeMap;
 
@@ -36,9 +35,7 @@ pub(super) async fn find<N: NodeApi>(
 
     let read = |(_, task): (usize, TaskId)| async move {
         let report = cluster.node().task(task).await.ok()?;
-        let number: u32 =
-            TaskMetadata::decode(&report.spec.as_ref()?.extra).labels.read()?.get(NUMBER_LABEL)?.parse().ok()?;
-        Some((number.checked_sub(1)?, task, report.status))
+        Some((JobRef::of(report.spec.as_ref()?).labels().map_index()?, task, report.status))
     };
     let mut found = BTreeMap::new();
     for part in tasks.chunks(READ_AT_ONCE) {

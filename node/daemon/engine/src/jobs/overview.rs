@@ -11,12 +11,11 @@ use rc_node_base::text::mentions;
 use rc_node_driver::attempts::private_output::hides_errors;
 use rc_node_model::api::{DeviceNames, JobOverview, JobView, TaskView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
-use rc_node_model::map_job::job_of_batch;
+use rc_node_model::job::{JobId, JobKind, seconds_left};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{JobRemarks, PastSuspension, Repetition};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::JobListQuery;
-use rc_node_notify::TaskJob;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{BatchId, Status, TaskId};
 use std::collections::BTreeSet;
@@ -29,12 +28,6 @@ const LEASED_MAX: u32 = 1_000;
 const NEWEST_MAX: u32 = 100;
 /// The tasks of an ended job whose devices stand for all.
 const SAMPLE_MAX: usize = 30;
-
-/// The `map`, batch or flow that a task is a part of.
-pub(crate) fn job_of(task: &TaskReport) -> Option<BatchId> {
-    let job = TaskJob::of(task.id, task.spec.as_ref()?);
-    job.map_job.or(job.batch)
-}
 
 /// At most `count` tasks, each with the number of its neighbours that it stands for. The place among those varies, or
 /// devices that take turns would be missed.
@@ -57,13 +50,13 @@ fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
 
     let mut row = JobView::default();
     row.id = view.task_id;
-    row.kind = "task".to_owned();
+    row.kind = JobKind::Task.word().to_owned();
     row.name = view.name;
     row.command = view.command.or(view.task_type);
     row.by_status.insert(view.status, 1);
     row.suspended = is_suspended(task).into();
     row.progress = if task.status == Status::Completed { Some(1.0) } else { share };
-    row.eta_seconds = share.filter(|share| *share > 0.0).zip(seconds).map(|(share, run)| run / share - run);
+    row.eta_seconds = share.zip(seconds).and_then(|(share, seconds)| seconds_left(share, 1.0 - share, seconds));
     row.devices.extend(view.device.filter(|_| task.status != Status::Pending));
     row.submitted_at = view.submitted_at;
     row
@@ -97,7 +90,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let (mut tasks, _) = node.list(tasks_max, which).await?;
         // A `map` has such a task while it runs, and while its results wait.
         let (maps, _) = node.open_of(MAP_JOB_KEPT_AS.to_owned()).await?;
-        let open_maps = BTreeSet::from_iter(maps.iter().filter_map(job_of));
+        let open_maps = BTreeSet::from_iter(maps.iter().filter_map(|task| JobId::of(task).batch()));
 
         // The tasks of one large job would hide all others.
         let mut is_cut = tasks.len() >= tasks_max as usize;
@@ -113,7 +106,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         tasks.retain(|task| seen.insert(task.id) && !task.spec.as_ref().is_some_and(is_replica));
         tasks.sort_by_key(|task| task.status != Status::Running);
 
-        let jobs: Vec<_> = tasks.iter().map(job_of).collect();
+        let jobs: Vec<_> = tasks.iter().map(|task| JobId::of(task).batch()).collect();
         let mut seen = BTreeSet::new();
         let mut batches = Vec::from_iter(jobs.iter().flatten().copied().chain(hidden).filter(|id| seen.insert(*id)));
         is_cut |= batches.len() > most.max(3 * ENDED_MAX);
@@ -167,7 +160,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             batch = job;
             (map, view) = whole;
         }
-        if view.is_over() != is_over || view.name.as_deref().and_then(job_of_batch).is_some() {
+        if view.is_over() != is_over || view.parent_job().is_some() {
             return None;
         }
 

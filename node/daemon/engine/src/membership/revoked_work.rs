@@ -5,6 +5,7 @@ use rc_node_driver::hooks::TaskVeto;
 use rc_node_model::catalog::{
     LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, SECRET_KEPT_AS, ScheduleKind, ScheduleSpec,
 };
+use rc_node_model::job::JobRef;
 use rc_node_model::serve::ServiceSpec;
 use rc_scheduler::service::ReplicaId;
 use rc_scheduler::{BatchId, DeviceId, Fact, SchedulerView, TaskId, TaskSpec};
@@ -40,11 +41,10 @@ impl TaskOrigin {
     fn has_caused(&self, spec: &TaskSpec) -> bool {
         match self {
             Self::Schedule(schedule) => {
-                let key = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/"));
-                let mut parts = key.unwrap_or_default().split('/');
+                let job = JobRef::of(spec);
                 // Earlier runs belong to the schedule that this one has replaced.
-                let is_later = |due_s: &str| due_s.parse().is_ok_and(|due_s: u64| due_s >= schedule.after_ms / 1_000);
-                parts.next() == Some(schedule.id.as_str()) && parts.next().is_some_and(is_later)
+                let is_later = job.due_seconds().is_some_and(|due_s| due_s >= schedule.after_ms / 1_000);
+                job.schedule() == Some(schedule.id.as_str()) && is_later
             }
             Self::Service(name, revision) => {
                 ReplicaId::of(spec).is_some_and(|id| id.service == name && id.revision == *revision)

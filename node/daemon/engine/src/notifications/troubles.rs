@@ -118,7 +118,7 @@ impl ClusterOperations<NodeHandle> {
                 }
             }
 
-            let map = match job.map_job {
+            let map = match job.id.batch() {
                 Some(id) => self.show_map_job(&id.to_string()).await.ok(),
                 None => None,
             };
@@ -142,7 +142,7 @@ impl ClusterOperations<NodeHandle> {
 
     /// The command line of a `map`, and how far it is, once it has said that.
     async fn map_state(&self, job: &TaskJob) -> Option<(String, Option<String>)> {
-        let view = batch_status(self, job.map_job?).await.ok()?;
+        let view = batch_status(self, job.id.batch()?).await.ok()?;
         let state = self.show_map_job(&view.batch_id).await.ok()?;
         // The report with this failure may still be to come.
         let view = BatchView { failed: view.failed.max(1), ..view };
@@ -157,10 +157,11 @@ impl ClusterOperations<NodeHandle> {
                 return Some(schedule.name);
             }
         }
-        let (found, _) = self.node().batch(job.map_job.or(job.batch)?, Vec::new()).await.ok()?;
+        let (found, _) = self.node().batch(job.id.batch()?, Vec::new()).await.ok()?;
         let head = BatchHead::of(&self.node().task(found.tasks.first()?.1).await.ok()?.spec?);
         // The commands that a `map` has detached have no other name.
-        head.name.or(head.description.filter(|_| job.map_job.is_some() && job.batch.is_some()))
+        let is_detached = job.batch.is_some() && job.batch != job.id.batch();
+        head.name.or(head.description.filter(|_| is_detached))
     }
 
     /// Reports the offline device without which this service is down. Returns whether there is one.

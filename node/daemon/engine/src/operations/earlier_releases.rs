@@ -21,11 +21,11 @@ use rc_node_model::capabilities::PROJECTS_CAPABILITY;
 use rc_node_model::catalog::{SCHEDULE_KEPT_AS, ScheduleKind};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat::{self, NodeRelease, RunDifference};
+use rc_node_model::job::JobRef;
 use rc_node_model::request::head::BarrierMarks;
 use rc_node_model::secrets::required_secrets;
 use rc_node_model::serve::ServiceSpec;
 use rc_node_model::task_types::built_in;
-use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId};
 use rc_scheduler::{AFTER_MAX, NewTask, Requirements, SchedulerView, TaskId, TaskSpec, TimeSpan};
 use serde_json::Value;
@@ -299,9 +299,7 @@ pub(crate) fn is_before_0_3(system_tasks: &SystemTasks, view: SchedulerView<'_>,
         });
     }
 
-    // In the key of a schedule's run, the schedule's id stands between the prefix and the next slash.
-    let run = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix(RUN_KEY_PREFIX)?.split_once('/'));
-    let Some((schedule_id, _)) = run else { return false };
+    let Some(schedule_id) = JobRef::of(spec).schedule() else { return false };
     let newest_version = specs_of_type(SCHEDULE_KEPT_AS)
         .filter_map(ScheduleKind::stored_by)
         .filter(|schedule| schedule.id == schedule_id)

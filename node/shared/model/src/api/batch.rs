@@ -1,6 +1,7 @@
 //! Batches in requests and answers: progress, counts by status, and failed tasks.
 
 use super::ErrorView;
+use crate::job::{JobKind, seconds_left};
 use crate::reasons::{CodedReason, ReasonKind};
 use crate::request::TaskRequest;
 use crate::request::head::BatchHead;
@@ -235,9 +236,12 @@ pub fn eta_seconds(found: &BatchFound, all_answered: bool, since_wall_ms: u64, n
     // The pace of earlier rounds says nothing about the current one.
     let ended =
         found.statuses.iter().zip(rounds).filter(|(status, round)| has_ended(status) && *round == latest).count();
-    let elapsed_ms = now_wall_ms.saturating_sub(since_wall_ms);
-    (ended > 0 && open > 0 && since_wall_ms > 0)
-        .then(|| (elapsed_ms as f64 / 1_000.0 * open as f64 / ended as f64 * 10.0).round() / 10.0)
+    if open == 0 || since_wall_ms == 0 {
+        return None;
+    }
+
+    let elapsed_seconds = now_wall_ms.saturating_sub(since_wall_ms) as f64 / 1_000.0;
+    seconds_left(ended as f64, open as f64, elapsed_seconds).map(|seconds| (seconds * 10.0).round() / 10.0)
 }
 
 impl BatchView {
@@ -276,7 +280,7 @@ impl BatchView {
         let total = found.statuses.len();
         Self {
             batch_id: found.batch.to_string(),
-            kind: if head.flow { "flow" } else { "batch" }.to_owned(),
+            kind: if head.flow { JobKind::Flow } else { JobKind::Batch }.word().to_owned(),
             name: head.name.clone(),
             description: head.description.clone(),
             total,

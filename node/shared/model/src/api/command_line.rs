@@ -1,6 +1,6 @@
 //! A text by which people recognise a task: its command line, or the beginning of its payload.
 
-use crate::conventions::MAP_LABEL;
+use crate::job::JobRef;
 use crate::task_metadata::TaskMetadata;
 use crate::task_types::built_in;
 use rc_node_base::pairs::OrderedFields;
@@ -25,12 +25,14 @@ pub(super) fn command_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
 
 fn whole_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
     let line = payload_line(spec, payload)?;
+    if !line.contains('\n') {
+        return Some(line);
+    }
+
     // The script that `map` has written would tell its user little.
-    let metadata =
-        if line.contains('\n') { TaskMetadata::mentioning(spec, b"\"map\"") } else { TaskMetadata::default() };
-    let label = metadata.labels.read().and_then(|mut labels| labels.remove(MAP_LABEL));
-    Some(match label.as_deref().and_then(|label| label.rsplit_once(" #")).zip(metadata.name.read()) {
-        Some(((typed, _), file)) => format!("{typed} ({file})"),
+    let labels = JobRef::of(spec).labels();
+    Some(match labels.map_line().zip(TaskMetadata::of(spec).name.read()) {
+        Some((typed, file)) => format!("{typed} ({file})"),
         None => line,
     })
 }
