@@ -13,9 +13,11 @@
 
 #![forbid(unsafe_code)]
 
+pub mod attach;
 mod begun;
 pub mod blocks;
 mod deliver;
+pub mod detach;
 mod earlier_tasks;
 mod edits;
 pub mod file_names;
@@ -31,6 +33,7 @@ pub mod layout;
 pub mod lineup;
 pub mod mirror;
 pub mod presence;
+pub mod record;
 pub mod resume;
 pub mod sent;
 pub mod subject;

@@ -11,6 +11,7 @@ use crate::interrupt::InterruptListener;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::follow::job_view;
 use rc_node_client::resolve::{JobIntent, JobTarget};
+use rc_node_map::attach::last_run;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::routes::{HISTORY, NOT_LIVE, TASK};
 
@@ -21,7 +22,7 @@ pub(super) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, Cl
     let Some(mut job) = job else { return attach_task(paths, session, &id).await };
 
     let code = if job.job_kind().writes_own_results() {
-        let run = crate::map::last_run(&mut session.client, &id).await.map_err(as_internal_error)?;
+        let run = last_run(&mut session.client, &id).await.map_err(as_internal_error)?;
         let code =
             crate::map::attach(paths, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;
         job.batch_id = run.batch_id;

@@ -82,7 +82,7 @@ async fn unwritten_results(session: &mut NodeSession, texts: &[String]) -> BTree
 
 /// The number of a job's files that are done and not written, with the first names of their results.
 async fn unwritten_files(client: &mut ApiClient, job: &str) -> Option<String> {
-    let run = crate::map::last_run(client, job).await.ok()?;
+    let run = rc_node_map::attach::last_run(client, job).await.ok()?;
     let done = job_view(client, &run.batch_id).await.ok()?.completed;
     let count = done.checked_sub(run.progress.completed as usize).filter(|count| *count > 0)?;
 

@@ -2,7 +2,6 @@
 //! its node in place of the socket, and with a directory of the node for its journal.
 
 use super::names::NameSource;
-use super::record::{JobRecord, json};
 use super::run::MapRun;
 use super::{RunRole, as_internal_error, preview};
 use crate::args::MapArgs;
@@ -18,7 +17,9 @@ use rc_node_client::deliver::KnownDisks;
 use rc_node_client::describe::{SentFile, input_name};
 use rc_node_map::grant::FileGrant;
 use rc_node_map::job_lock::{JobAccess, JobLock};
+use rc_node_map::record::JobRecord;
 use rc_node_map::sent;
+use rc_node_map::sent::json;
 use rc_node_model::conventions::{NOTIFY_LABEL, NOTIFY_OFF};
 use rc_node_model::job::job_of_agent;
 use rc_node_model::map_job::{AGENT_FILES, AgentStart, MapJobRequest};

@@ -1,10 +1,15 @@
-//! `attach` for the job of a `map`. The device that has the files writes the results; any other shows the progress.
+//! `attach` for the job of a `map`: its output, its exit code and Ctrl-C. [`rc_node_map::attach`] explains how a later
+//! process continues a job.
+//!
+//! Any device can attach, but only the device that has the job's file can write results, and only after the first process
+//! has ended. For example, after `rc-node map --detach --name films gzip *.txt` on a laptop, `rc-node attach films` on the
+//! laptop writes the results ([`collect`]). The same line on a phone shows the progress, and then names the laptop
+//! ([`follow`]). Both exit with the number of failures, as `map` does.
 
 use super::names::{ListedWork, NameSource};
 use super::run::MapRun;
 use super::{RunRole, as_internal_error, detach};
 use crate::args::MapArgs;
-use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::exec::choice::{InterruptChoice, ask, is_asked};
 use crate::follow::logs::{self, PrintedLog, TaskLogFormat};
@@ -15,38 +20,24 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::system::file_name;
 use rc_node_client::follow::{DelayWatch, JobFollower, job_view};
+use rc_node_map::attach::{
+    DetachedTasks, ResultHold, has_unsent_or_failed_files, release_results, remove_detached_files,
+};
 use rc_node_map::job_lock::{JobAccess, JobLock};
 use rc_node_map::sent::{SentCommand, StoredJob};
 use rc_node_map::work::FileCommand;
-use rc_node_model::api::{PeerView, RemoveRequest};
-use rc_node_model::job::detached_batch_name;
+use rc_node_model::api::PeerView;
 use rc_node_model::map_job::{MapJobView, summary};
-use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
-use rc_scheduler::{BatchId, Status, shell_word};
-use std::collections::BTreeMap;
+use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS};
+use rc_scheduler::{BatchId, shell_word};
 use std::io;
-use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Pause between two looks at a job.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Tasks of the detached commands that are looked up at once.
-const PAGE_TASKS: usize = 500;
 /// The largest number of failed commands that the exit code gives, and one more for all larger numbers.
 pub(super) const COUNTED_MAX: u8 = 101;
 
 fn where_to_attach(name: &str, device: &str) -> String {
     format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name))
-}
-
-/// The run that has the open, failed and unwritten commands of a job: the last `retry --fresh`, or else the job itself.
-pub(crate) async fn last_run(client: &mut ApiClient, job: &str) -> Result<MapJobView, CliError> {
-    let mut run = client.call(MAP_JOB.of(job)).await?;
-    // Ids begin with the time, so this rules out a circle.
-    while let Some(next) = run.progress.mended_by.as_ref().filter(|next| **next > run.batch_id) {
-        run = client.call(MAP_JOB.of(next)).await?;
-    }
-    Ok(run)
 }
 
 /// Shows the job until it has ended, and returns the exit code of its `map`.
@@ -78,20 +69,13 @@ pub(crate) async fn attach(
             }
         }
         // The commands of a stopped `map` that were never sent are nowhere else in the exit code.
-        Ok(if code == 0 && has_other_failures(&job) {
+        Ok(if code == 0 && has_unsent_or_failed_files(&job) {
             report_end(session, &job.batch_id, &name).await?.max(1)
         } else {
             code
         })
     };
     done.await.map_err(as_internal_error)
-}
-
-/// Whether the job has files that were neither done nor left to the cluster.
-fn has_other_failures(MapJobView { progress, .. }: &MapJobView) -> bool {
-    let followed = progress.commands.iter().filter(|listed| listed.error.is_none()).map(|listed| listed.files);
-    let detached = progress.detached.iter().map(|detached| detached.files);
-    progress.completed + followed.chain(detached).sum::<u32>() < progress.total
 }
 
 /// Writes the results of earlier detached runs of this command, so that `--resume` does not repeat their work.
@@ -151,102 +135,41 @@ async fn collect(
 
     let (commands, files) = stored.commands().map_err(unread)?;
     let (names, sender) = NameSource::of_sent(files);
-    let batch = BatchTasks::new(work.client(), stored.id);
-    rc_node_base::boxed::spawn(batch.pass_on(commands, sender));
+    let tasks = DetachedTasks::new(work.client(), stored.id);
+    rc_node_base::boxed::spawn(list_commands(tasks, commands, sender));
     let run = MapRun::new(&work, &args, names, report, RunRole::Collecting, None);
     let code = work.syncing(run.all(session)).await?;
 
     if work.has_ended.get() {
         if code == 0 {
-            // The cluster's copies would stay for a week.
-            let request = super::record::json(&RemoveRequest { ids: vec![detached_batch_name(stored.id)] });
-            drop(session.client.call(REMOVE_FILES.call().body(request)).await);
+            remove_detached_files(&mut session.client, stored.id).await;
         }
         let failed_files = (code == 0 || code < COUNTED_MAX && args.max_replace_args.is_none()).then_some(code.into());
-        release(&mut session.client, job, failed_files.unwrap_or(usize::MAX)).await?;
+        if release_results(&mut session.client, job, failed_files.unwrap_or(usize::MAX)).await? == ResultHold::Kept {
+            let id = &job.batch_id;
+            let text =
+                format!("rc-node: the cluster keeps the results for another `attach`; to delete them: rc-node rm {id}");
+            ProgressReporter::stderr().notice(&text);
+        }
         stored.close(code != 0);
     }
     Ok(code)
 }
 
-/// Lets the retention of a job begin, unless more files may have `failed` here than in the cluster: then it has results
-/// that are not written.
-async fn release(client: &mut ApiClient, job: &MapJobView, failed: usize) -> Result<(), CliError> {
-    let id = &job.batch_id;
-    if failed > 0 && job_view(client, id).await.is_ok_and(|view| failed > view.failed + view.cancelled) {
-        let text =
-            format!("rc-node: the cluster keeps the results for another `attach`; to delete them: rc-node rm {id}");
-        ProgressReporter::stderr().notice(&text);
-        return Ok(());
-    }
-
-    match client.call(CANCEL.of(&job.task_id)).await.map_err(CliError::from) {
-        Err(error) if error.exit != ExitKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
-/// Finds the tasks of the detached commands.
-pub(super) struct BatchTasks {
-    client: ApiClient,
-    batch: String,
-    /// The id and the status of some of them, by their places.
-    page: BTreeMap<u32, (String, Option<Status>)>,
-}
-
-impl BatchTasks {
-    pub(super) fn new(client: ApiClient, job: BatchId) -> Self {
-        Self { client, batch: detached_batch_name(job), page: BTreeMap::new() }
-    }
-
-    async fn pass_on(
-        mut self,
-        commands: impl Iterator<Item = io::Result<SentCommand>> + Send,
-        sender: mpsc::Sender<Result<ListedWork, CliError>>,
-    ) {
-        for command in commands {
-            let listed = match command {
-                Ok(command) => self.with_task(command).await.map(|command| ListedWork::Sent(Box::new(command))),
-                Err(error) => Err(CliError::file("read", "the commands of the job", &error)),
-            };
-            if sender.send(listed).await.is_err() {
-                return;
-            }
+/// Gives the run the stored commands, each with its task.
+async fn list_commands(
+    mut tasks: DetachedTasks,
+    commands: impl Iterator<Item = io::Result<SentCommand>> + Send,
+    sender: mpsc::Sender<Result<ListedWork, CliError>>,
+) {
+    for command in commands {
+        let listed = match command {
+            Ok(command) => tasks.with_task(command).await.map(|command| ListedWork::Sent(Box::new(command))),
+            Err(error) => Err(CliError::file("read", "the commands of the job", &error)),
+        };
+        if sender.send(listed).await.is_err() {
+            return;
         }
-    }
-
-    /// A command whose task the cluster has forgotten stays without one.
-    pub(super) async fn with_task(&mut self, mut command: SentCommand) -> Result<SentCommand, CliError> {
-        let Some(place) = command.place else { return Ok(command) };
-        while !self.page.contains_key(&place) {
-            let from = Some(place.saturating_sub(PAGE_TASKS as u32 / 2));
-            let query = BatchQuery { tasks: Some("all".to_owned()), limit: Some(PAGE_TASKS), from };
-            let view = match self
-                .client
-                .call_through_restart(BATCH.of(&self.batch).query(&query))
-                .await
-                .map_err(CliError::from)
-            {
-                Err(error) if error.exit == ExitKind::NotFound => return Ok(command),
-                view => view?,
-            };
-
-            self.page = view.tasks.iter().map(|task| (task.index, (task.task_id.clone(), task.status()))).collect();
-            if self.page.contains_key(&place) {
-                break;
-            } else if view.is_over() {
-                command.is_cancelled = view.cancelled > 0;
-                return Ok(command);
-            }
-
-            // Its part of a large batch is not submitted yet, or its devices are offline.
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-
-        let (task, status) = self.page[&place].clone();
-        command.task = Some(task);
-        command.is_cancelled = status == Some(Status::Cancelled);
-        Ok(command)
     }
 }
 

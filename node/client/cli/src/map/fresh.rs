@@ -1,11 +1,12 @@
 //! `retry --fresh`: runs the failed commands of a `map` again, with the files as they are now. The new run belongs
 //! to the same job.
 
-use super::attach::{BatchTasks, attach, enter, last_run};
+use super::attach::{attach, enter};
 use super::names::{ListedWork, NameSource};
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::follow::job_view;
+use rc_node_map::attach::{DetachedTasks, last_run};
 use rc_node_map::sent::StoredJob;
 use rc_node_map::subject::{CommandSubject, ValueRule};
 use rc_node_model::api::BatchView;
@@ -44,7 +45,7 @@ pub(crate) async fn retry(
     command.previous_run = Some(id);
 
     let unread = |error| CliError::file("read", "the commands of the job", &error);
-    let mut tasks = BatchTasks::new(session.client.another(), id);
+    let mut tasks = DetachedTasks::new(session.client.another(), id);
     let mut failed = Vec::new();
     let mut files = 0;
     for sent in stored.commands().map_err(unread)?.0 {

@@ -1,8 +1,8 @@
 //! `DEVICE:/path`: has the device with these files run an [agent](super::agent), so that they never come here.
 
 use super::attach::follow;
-use super::detach::{LOOK_EVERY, other_worker};
-use super::record::{self, json};
+use super::description;
+use super::detach::show_wait_for_software;
 use crate::args::{MapArgs, TaskFlags, stored};
 use crate::client::{ApiClient, put_blob};
 use crate::describe::command_files::variable;
@@ -19,7 +19,9 @@ use crate::submit::warn_no_fit;
 use rc_node_client::describe::replacement::is_in;
 use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::{DevicePath, path_and_name};
+use rc_node_map::detach::{LOOK_EVERY, other_worker};
 use rc_node_map::layout::JobLayout;
+use rc_node_map::sent::json;
 use rc_node_model::api::PeerView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
@@ -87,7 +89,7 @@ impl RemoteMap {
             files: args.names.len(),
             has_to: args.to.is_some(),
             umask: crate::system::umask(),
-            job: record::request(&args, typed.to_owned()),
+            job: description::request(&args, typed.to_owned()),
             ..AgentMap::default()
         };
 
@@ -286,6 +288,7 @@ impl RemoteMap {
         let Some(me) = me else { return Ok(Ok("the job goes on in the node of this device".to_owned())) };
 
         let text = format!("{} has the files, and the job goes on without this device", self.device);
-        Ok(other_worker(client, &task, &me.id, progress).await?.map(|()| text))
+        let waits_for = |device: &str| show_wait_for_software(progress, device);
+        Ok(other_worker(client, &task, &me.id, waits_for).await?.map(|()| text))
     }
 }

@@ -5,23 +5,26 @@ mod ending;
 
 use super::RunRole;
 use super::cluster::{MapStallDetector, look_at_cluster, note_outages, slots};
-use super::detach::{self, DetachedBatch};
+use super::detach;
 use super::names::{ListedWork, NameSource};
-use super::record::JobRecord;
 use super::report::MapReport;
 use crate::args::MapArgs;
 use crate::client::ApiClient;
+use crate::describe::request::encode;
 use crate::error::{CliError, ExitKind};
 use crate::exec::choice::{InterruptChoice, ask, is_asked};
 use crate::interrupt::InterruptListener;
+use crate::notices::NoticeKind;
 use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_client::follow::{DelayWatch, open_tasks};
+use rc_node_map::detach::{DetachedBatch, check_room, node_too_old};
 use rc_node_map::groups::NameGroup;
 use rc_node_map::job::JobOutcome;
 use rc_node_map::journal::JournalEntry;
 use rc_node_map::lineup::{AHEAD_MAX, CommandLineup, PlannedCommand};
+use rc_node_map::record::JobRecord;
 use rc_node_map::resume;
 use rc_node_map::subject::InputBlock;
 use rc_node_map::walk::WalkOmission;
@@ -229,9 +232,13 @@ impl<'a> MapRun<'a> {
                 let listed = self.names.next().await?;
                 self.plan(session, listed).await?;
             }
-            self.record.as_mut().ok_or_else(detach::too_old)?.begun().await?;
+            self.record.as_mut().ok_or_else(node_too_old)?.begun().await?;
             let bytes = self.planned.bytes().saturating_add(self.limits.bytes);
-            detach::check_room(&mut session.client, self.args, bytes, &work.inputs, &mut self.report).await
+            detach::check_flags(self.args)?;
+            if let Some(warning) = check_room(&mut session.client, bytes, &work.inputs).await? {
+                self.report.notice((NoticeKind::Differs, warning));
+            }
+            Ok::<_, CliError>(())
         };
         tokio::select! {
             checked = check => checked?,
@@ -248,13 +255,16 @@ impl<'a> MapRun<'a> {
 
         let (RunRole::Attached(file) | RunRole::Detaching(file)) = &mut self.role else { return Ok(RunEnding::Done) };
         file.mark_detached()?;
+        if !self.batch.is_empty() {
+            self.report.progress.share().tell("copying the files to another device", "");
+        }
         let submitted = tokio::select! {
-            submitted = self.batch.submit(work, &self.report) => submitted?,
+            submitted = self.batch.submit(work) => submitted?,
             () = interrupt.hit() => return Ok(RunEnding::Interrupted),
         };
         let mut progress = self.report.job_progress(self.names.total(), 0);
         progress.detached = submitted.as_ref().map(|submitted| submitted.commands.clone());
-        let disks = self.record.take().ok_or_else(detach::too_old)?.end(progress).await?;
+        let disks = self.record.take().ok_or_else(node_too_old)?.end(progress).await?;
 
         let name = self.args.each.task.name.clone().unwrap_or_else(|| work.job_id());
         let code = tokio::select! {
@@ -420,7 +430,7 @@ impl<'a> MapRun<'a> {
             (outcome.sent.take(), &mut self.role)
         {
             if let Some(request) = &outcome.request {
-                sent.place = Some(self.batch.add(request.clone(), &command.names)?);
+                sent.place = Some(self.batch.add(request.clone(), &command.names, encode)?);
             }
             file.add(&sent)?;
         }

@@ -1,15 +1,15 @@
 //! Tells the cluster about the [job](rc_node_model::map_job) of a run, beside the work and without delaying it.
 
-use crate::args::MapArgs;
 use crate::client::ApiClient;
+use crate::detach::node_too_old;
 use crate::error::CliError;
-use crate::follow::task::end_of;
-use crate::session::NodePaths;
+use crate::sent::{jobs_dir, json};
 use rc_node_base::file_lock::FileLock;
-pub(super) use rc_node_map::sent::json;
+use rc_node_client::LocalNode;
 use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress, REPORTS_MAX};
-use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, REPORT_MAP_JOB};
-use rc_scheduler::{BatchId, shell_word};
+use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, DISMISS_FAILURES, REPORT_MAP_JOB};
+use rc_node_outcome::task_end::end_of;
+use rc_scheduler::BatchId;
 use std::fs::File;
 use std::io::{Seek, Write};
 use std::path::PathBuf;
@@ -26,35 +26,9 @@ const PAUSE_SHARE: u32 = 300;
 const LAST_REPORTS_MAX: u32 = 1_000;
 /// Failed commands that a report lists while the job runs.
 const EARLY_LISTED_MAX: usize = 20;
-/// The length of the command line that describes a job.
-const TYPED_CHARS_MAX: usize = 400;
 
-/// The command line for people. It may reach a chat, so it has neither the values of variables nor passwords.
-pub(crate) fn typed_line(words: impl Iterator<Item = String>) -> String {
-    let mut line = "rc-node".to_owned();
-    let mut is_variable = false;
-    for word in words.skip(1).skip_while(|word| word != "map") {
-        let variable = if is_variable { Some(&word[..]) } else { word.strip_prefix("--env=") };
-        let login = word.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
-        let hidden = variable.and_then(|text| Some(text.split_once('=')?.1)).or(login.map(|(login, _)| login));
-        let shown =
-            hidden.and_then(|hidden| word.rsplit_once(hidden)).map(|(before, after)| format!("{before}...{after}"));
-
-        line = format!("{line} {}", shell_word(shown.as_ref().unwrap_or(&word)));
-        is_variable = word == "--env";
-        if let Some((end, _)) = line.char_indices().nth(TYPED_CHARS_MAX) {
-            return format!("{}…", &line[..end]);
-        }
-    }
-    line
-}
-
-pub(super) fn request(args: &MapArgs, typed: String) -> MapJobRequest {
-    MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None, mends: None }
-}
-
-fn locked_file(paths: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
-    let path = rc_node_map::sent::jobs_dir(paths)?.join(format!("{job}.{LOCK_EXTENSION}"));
+fn locked_file(node: &LocalNode, job: BatchId) -> std::io::Result<(File, PathBuf)> {
+    let path = jobs_dir(node)?.join(format!("{job}.{LOCK_EXTENSION}"));
     let file = File::create(&path)?;
     FileLock::lock(&file).map(|()| (file, path))
 }
@@ -70,7 +44,7 @@ enum RecordState {
 }
 
 /// The link between a run and its job.
-pub(super) struct JobRecord {
+pub struct JobRecord {
     /// Tells the node that this process lives.
     lock: Option<(File, PathBuf)>,
     progress: watch::Sender<MapProgress>,
@@ -90,27 +64,27 @@ struct JobReporter {
 
 impl JobRecord {
     /// Begins the job, or goes on after its `earlier` report.
-    pub(super) fn begin(paths: &NodePaths, job: BatchId, request: MapJobRequest, earlier: MapProgress) -> Self {
+    pub fn begin(node: &LocalNode, job: BatchId, request: MapJobRequest, earlier: MapProgress) -> Self {
         let (progress, updates) = watch::channel(MapProgress::default());
         let (tell, state) = watch::channel(RecordState::Opening);
         let (last, end) = oneshot::channel();
         let sent = MapProgress { number: earlier.number, ..MapProgress::default() };
-        let reporter = JobReporter { client: ApiClient::new(&paths.socket), job: job.to_string(), earlier, sent };
+        let reporter = JobReporter { client: ApiClient::new(&node.socket), job: job.to_string(), earlier, sent };
         // Without it, the job of a killed process stays open until it is cancelled.
-        let lock = request.agent.is_none().then(|| locked_file(paths, job).ok()).flatten();
+        let lock = request.agent.is_none().then(|| locked_file(node, job).ok()).flatten();
         Self { lock, progress, last, state, reporter: tokio::spawn(reporter.run(request, tell, updates, end)) }
     }
 
     /// Waits until the node has stored the job.
-    pub(super) async fn begun(&mut self) -> Result<(), CliError> {
+    pub async fn begun(&mut self) -> Result<(), CliError> {
         match self.state.wait_for(|state| !matches!(state, RecordState::Opening)).await.as_deref() {
-            Ok(RecordState::Refused(error)) => Err(CliError { why: error.in_one_line(), ..super::detach::too_old() }),
+            Ok(RecordState::Refused(error)) => Err(CliError { why: error.in_one_line(), ..node_too_old() }),
             _ => Ok(()),
         }
     }
 
     /// Returns when somebody has cancelled the job.
-    pub(super) async fn cancelled(record: Option<&mut Self>) {
+    pub async fn cancelled(record: Option<&mut Self>) {
         if let Some(Self { state, .. }) = record
             && state.wait_for(|state| matches!(state, RecordState::Cancelled)).await.is_ok()
         {
@@ -119,14 +93,15 @@ impl JobRecord {
         std::future::pending().await
     }
 
-    pub(super) fn update(&self, mut progress: MapProgress) {
+    /// Sets the counts for the next report.
+    pub fn update(&self, mut progress: MapProgress) {
         progress.commands.truncate(EARLY_LISTED_MAX);
         self.save(&progress);
         self.progress.send_replace(progress);
     }
 
     /// Leaves the counts for the node, which reports them if this process cannot.
-    pub(super) fn save(&self, progress: &MapProgress) {
+    pub fn save(&self, progress: &MapProgress) {
         if let Some(mut file) = self.lock.as_ref().map(|(file, _)| file) {
             // Without them, the last report counts.
             drop(file.rewind().and_then(|()| file.write_all(&json(progress))));
@@ -134,7 +109,7 @@ impl JobRecord {
     }
 
     /// Sends the last report, and returns the number of disks that have it.
-    pub(super) async fn end(self, progress: MapProgress) -> Result<usize, CliError> {
+    pub async fn end(self, progress: MapProgress) -> Result<usize, CliError> {
         self.save(&progress);
         drop(self.last.send(MapProgress { is_last: true, eta_seconds: None, ..progress }));
         let disks = self.reporter.await.map_err(|error| CliError::file("end", "the job", &error.into()))?;
@@ -199,8 +174,8 @@ impl JobReporter {
         let Ok(last) = last else { return Ok(0) };
         let disks = self.send(last).await;
         if matches!(*state.borrow(), RecordState::Cancelled) {
-            // Commands may have failed since `cancel` did this.
-            crate::deliver::aftermath::dismiss(&mut self.client, &[&self.job]).await;
+            // Commands may have failed since `cancel` dismissed the job's alarms. They also end with time.
+            drop(self.client.call(DISMISS_FAILURES.call().body(json(&[&self.job]))).await);
         }
         drop(self.client.call(CANCEL.of(&head)).await);
         disks
@@ -222,20 +197,5 @@ impl JobReporter {
         }
         self.sent = MapProgress { number: self.sent.number + 1, ..progress };
         Ok(self.client.call(REPORT_MAP_JOB.of(&self.job).body(json(&self.sent))).await?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_typed_line_has_no_values_of_variables_and_no_passwords() {
-        let line = |words: &str| typed_line(words.split('|').map(str::to_owned));
-        assert_eq!(
-            line("/bin/map|--data-dir|d|map|--env|A=x|--env=B=y|--env|C|--data|https://me:pw@host/a@b|x=1 {}|a b"),
-            "rc-node map --env A=... --env=B=... --env C --data https://...@host/a@b 'x=1 {}' 'a b'"
-        );
-        assert_eq!(line(&format!("rc-node|map{}", "|ü".repeat(900))).chars().count(), TYPED_CHARS_MAX + 1);
     }
 }
