@@ -7,7 +7,7 @@
 use crate::address::{OutgoingPost, TargetAddress};
 use crate::format::{MessageFormat, Notification};
 use crate::ledger::TargetEntry;
-use crate::notifier::{Notifier, NotifierState, NotifyHost, WEBHOOK_PREFIX, untold};
+use crate::notifier::{Notifier, NotifierState, NotifyHost, WEBHOOK_PREFIX, unsent_phase};
 use crate::trouble::{Trouble, clipped};
 use rc_node_base::clock;
 use rc_node_base::outgoing::PostResponse;
@@ -108,7 +108,7 @@ impl NotifierState {
     pub(crate) fn waiting(&self, name: &str, target: &TargetEntry) -> Vec<(&String, &Trouble, u32)> {
         let troubles = self.ledger.troubles.iter();
         let mut waiting: Vec<_> = troubles
-            .filter_map(|(key, trouble)| Some((key, trouble, untold(trouble, name, target.added_ms)?)))
+            .filter_map(|(key, trouble)| Some((key, trouble, unsent_phase(trouble, name, target.added_ms)?)))
             .collect();
         waiting.sort_by_key(|(_, trouble, phase)| if phase % 2 == 1 { trouble.began_ms } else { trouble.seen_ms });
         waiting
@@ -151,7 +151,7 @@ impl NotifierState {
     pub(crate) fn claims(&self) -> BTreeMap<String, SenderClaim> {
         let now_ms = clock::now().wall_ms;
         let claim = |name, target| self.claim(name, self.next_parcel(name, target, now_ms).is_some());
-        self.targets().filter(|_| !self.is_mute).map(|(name, target)| (name.clone(), claim(name, target))).collect()
+        self.targets().filter(|_| !self.cannot_send).map(|(name, target)| (name.clone(), claim(name, target))).collect()
     }
 
     /// The claims of the connected devices that are ahead of this one. The device that added a target is known to reach it.
@@ -263,7 +263,7 @@ impl Notifier {
         let mut sending = JoinSet::new();
         let mut is_current = false;
         let mut exchanged = Instant::now();
-        self.state().is_mute = !host.can_post();
+        self.state().cannot_send = !host.can_post();
 
         // A device that was revoked keeps its owner's webhook.
         let is_sender = |name: &str| host.can_post() && (name.starts_with(WEBHOOK_PREFIX) || host.trusts(me));

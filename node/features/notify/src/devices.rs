@@ -67,7 +67,7 @@ impl OfflineWatch {
             let usual = if device.is_portable { PORTABLE_OFFLINE_AFTER } else { OFFLINE_AFTER };
             chosen.map_or(usual, Duration::from_millis)
         };
-        let mut untold = Vec::new();
+        let mut unreported = Vec::new();
 
         for device in others {
             match device.presence {
@@ -86,18 +86,18 @@ impl OfflineWatch {
 
             if device.presence == DevicePresence::Offline {
                 let (since, _) = *self.0.entry(device.id).or_insert((now, phase / 2));
-                untold.extend(phase.is_multiple_of(2).then(|| (device, now.saturating_sub(since))));
+                unreported.extend(phase.is_multiple_of(2).then(|| (device, now.saturating_sub(since))));
             }
         }
 
         let is_alone = !others.iter().any(|device| device.presence == DevicePresence::Online);
-        let mut due = untold.iter().filter(|(device, time)| *time >= limit(device));
+        let mut due = unreported.iter().filter(|(device, time)| *time >= limit(device));
         if !is_alone {
             notifier.end(&me.key(), &format!("{} is online again", me.name));
-        } else if untold.len() > 1 {
+        } else if unreported.len() > 1 {
             // One device that is cut off is more likely than all others failing at once.
             if let Some((_, time)) = due.find(|(_, time)| *time >= limit(me)) {
-                let names: Vec<_> = untold.iter().map(|(device, _)| &device.name[..]).collect();
+                let names: Vec<_> = unreported.iter().map(|(device, _)| &device.name[..]).collect();
                 let cause = format!("no answer for {} from {}", show_estimate(*time), names.join(", "));
                 notifier.raise(
                     &me.key(),

@@ -22,7 +22,8 @@ const PROTOCOL: JsonProtocol =
 #[serde(default)]
 struct LedgerUpdate {
     /// The run of the sender's node.
-    life: u64,
+    #[serde(rename = "life")]
+    run_id: u64,
     /// The entries are those that changed after this revision of the sender …
     after: u64,
     /// … and up to this one.
@@ -36,7 +37,7 @@ struct LedgerUpdate {
 /// The state of the exchange with another device.
 #[derive(Default)]
 pub(crate) struct PeerProgress {
-    life: u64,
+    run_id: u64,
     /// Its revision up to which this device has its entries.
     received: u64,
     /// The own revision up to which it has confirmed them.
@@ -48,23 +49,23 @@ pub(crate) struct PeerProgress {
 impl NotifierState {
     fn update_for(&self, device: DeviceId) -> LedgerUpdate {
         let peer = self.peers.get(&device);
-        let (after, confirms) = peer.map(|peer| (peer.confirmed, (peer.life, peer.received))).unwrap_or_default();
+        let (after, confirms) = peer.map(|peer| (peer.confirmed, (peer.run_id, peer.received))).unwrap_or_default();
         let entries = self.ledger.since(after);
         let revision = self.ledger.revision;
-        LedgerUpdate { life: self.life, after, revision, confirms, entries, claims: self.claims() }
+        LedgerUpdate { run_id: self.run_id, after, revision, confirms, entries, claims: self.claims() }
     }
 
     fn take_update(&mut self, device: DeviceId, update: LedgerUpdate) {
         self.ledger.merge(update.entries);
         self.prune();
         let peer = self.peers.entry(device).or_default();
-        if peer.life != update.life {
-            *peer = PeerProgress { life: update.life, ..PeerProgress::default() };
+        if peer.run_id != update.run_id {
+            *peer = PeerProgress { run_id: update.run_id, ..PeerProgress::default() };
         }
         if update.after <= peer.received {
             peer.received = peer.received.max(update.revision);
         }
-        if update.confirms.0 == self.life {
+        if update.confirms.0 == self.run_id {
             peer.confirmed = peer.confirmed.max(update.confirms.1);
         }
         peer.claims = update.claims;

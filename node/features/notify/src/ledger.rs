@@ -141,11 +141,11 @@ impl NotifyLedger {
     }
 
     /// Forgets old and surplus troubles. Returns how many of them a target was still waiting for.
-    pub(crate) fn prune(&mut self, now_ms: u64, is_untold: impl Fn(&Trouble) -> bool) -> u64 {
+    pub(crate) fn prune(&mut self, now_ms: u64, is_unsent: impl Fn(&Trouble) -> bool) -> u64 {
         let rank = |(key, trouble): (&String, &Trouble)| {
             let lasts = lasts(key, trouble);
             let is_recent = lasts || trouble.seen_ms.saturating_add(REMEMBERED_MS) > now_ms;
-            (is_recent, is_untold(trouble), lasts, trouble.seen_ms, key.clone())
+            (is_recent, is_unsent(trouble), lasts, trouble.seen_ms, key.clone())
         };
 
         let mut ranked: Vec<_> = self.troubles.iter().map(rank).collect();
@@ -153,12 +153,12 @@ impl NotifyLedger {
         let old = ranked.partition_point(|(is_recent, ..)| !is_recent);
         ranked.truncate(old.max(ranked.len().saturating_sub(TROUBLES_MAX)));
 
-        let mut untold = 0;
-        for (_, is_untold, _, seen_ms, key) in ranked {
+        let mut unsent = 0;
+        for (_, is_unsent, _, seen_ms, key) in ranked {
             self.troubles.0.remove(&key);
             self.forgotten_ms = self.forgotten_ms.max(seen_ms.min(now_ms));
-            untold += u64::from(is_untold);
+            unsent += u64::from(is_unsent);
         }
-        untold
+        unsent
     }
 }

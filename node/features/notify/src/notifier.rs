@@ -1,4 +1,23 @@
-//! The state that all parts of this crate share, and the functions by which other code raises and ends troubles.
+//! The state that all parts of this crate share, and the functions with which other code raises and ends problems.
+//!
+//! Several devices notice the same problem, and any of them may crash or lose its connection before it has sent a message.
+//! The user should still get one alert when the problem begins, and one when it ends. So [`Notifier::raise`] sends nothing.
+//! It changes an entry of a ledger that the devices merge, and [delivery](crate::delivery) sends the messages that the
+//! ledger lists as unsent. The code calls such an entry a [`Trouble`], as the API does, and an address that gets alerts a
+//! *target*.
+//!
+//! An entry counts its beginnings and ends in its `phase`, which is odd while the problem lasts. For each target, it stores
+//! the last phase that was sent. For example, with the target `phone`:
+//!
+//! | event | phase | sent to `phone` | message |
+//! |---|---|---|---|
+//! | `attic` sees that `cellar` is offline, and raises the problem | 1 | 0 | |
+//! | `laptop` raises it, too; the merged entry is the same | 1 | 0 | |
+//! | `attic` delivers, and the devices merge that | 1 | 1 | `cellar` is offline |
+//! | `cellar` returns, and `laptop` ends the problem | 2 | 1 | |
+//! | `laptop` delivers | 2 | 2 | `cellar` is back |
+//!
+//! A target that is added after the last row gets neither message; see [`NotifierState::skip_finished`].
 
 use crate::address::OutgoingPost;
 use crate::delivery::SenderSlot;
@@ -51,12 +70,12 @@ struct StoredState {
     webhook: Option<(String, u64)>,
 }
 
-/// Everything that changes.
+/// The mutable state of a [`Notifier`].
 #[derive(Default)]
 pub(crate) struct NotifierState {
     pub(crate) me: DeviceId,
-    /// A random number for this run of the node, within which revisions count.
-    pub(crate) life: u64,
+    /// A random id of this run of the node. The revisions of the ledger count within one run.
+    pub(crate) run_id: u64,
     pub(crate) ledger: NotifyLedger,
     /// The owner's `--alert-webhook`. Its address stays here; devices with the same one use the same name.
     pub(crate) webhook: Option<(String, TargetEntry)>,
@@ -65,9 +84,9 @@ pub(crate) struct NotifierState {
     pub(crate) inbox: TaskInbox,
     pub(crate) peers: BTreeMap<DeviceId, PeerProgress>,
     pub(crate) slots: BTreeMap<String, SenderSlot>,
-    /// This program cannot send, so no other device may wait for it.
-    pub(crate) is_mute: bool,
-    /// This device has news for the others.
+    /// This build has no HTTP client, so no other device may wait for it to send.
+    pub(crate) cannot_send: bool,
+    /// The ledger must be sent to the other devices.
     pub(crate) must_announce: bool,
     /// The number of notifications that were dropped.
     pub(crate) dropped: u64,
@@ -84,30 +103,33 @@ impl NotifierState {
         self.targets().next().is_some()
     }
 
-    /// Keeps the past from a new target. It learns of the troubles of devices and schedules that still last.
-    pub(crate) fn skip_past(&mut self, target: &str) {
-        let past = self.ledger.troubles.iter().filter(|(_, trouble)| is_past(trouble));
-        for key in past.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+    /// A new target gets no alerts about finished problems, such as failed jobs. It does get alerts about devices that are
+    /// still offline and schedules that are still late.
+    pub(crate) fn skip_finished(&mut self, target: &str) {
+        let finished = self.ledger.troubles.iter().filter(|(_, trouble)| is_finished(trouble));
+        for key in finished.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.ledger.change_trouble(&key, |trouble| trouble.mark_told(target, trouble.phase));
         }
     }
 
-    /// Forgets old and surplus troubles. Returns how many of them a target was still waiting for.
+    /// Removes old and surplus entries. Returns how many of them had an unsent message.
     pub(crate) fn prune(&mut self) -> u64 {
         let targets: Vec<_> = self.targets().map(|(name, target)| (name.clone(), target.added_ms)).collect();
-        let is_untold = |trouble: &Trouble| targets.iter().any(|(name, added)| untold(trouble, name, *added).is_some());
-        self.ledger.prune(clock::now().wall_ms, is_untold)
+        let is_unsent =
+            |trouble: &Trouble| targets.iter().any(|(name, added)| unsent_phase(trouble, name, *added).is_some());
+        self.ledger.prune(clock::now().wall_ms, is_unsent)
     }
 }
 
-fn is_past(trouble: &Trouble) -> bool {
+/// Whether a problem is history for a new target. A failed job is, even while its entry is open.
+fn is_finished(trouble: &Trouble) -> bool {
     trouble.is_of_job() || !trouble.is_open()
 }
 
-/// The phase of a trouble that a target is waiting for.
-pub(crate) fn untold(trouble: &Trouble, target: &str, added_ms: u64) -> Option<u32> {
-    let phase = trouble.untold(target)?;
-    if is_past(trouble) && trouble.seen_ms.saturating_add(CLOCK_SLACK_MS) < added_ms {
+/// The phase of a problem that must be sent next to a target that was added at `added_ms`.
+pub(crate) fn unsent_phase(trouble: &Trouble, target: &str, added_ms: u64) -> Option<u32> {
+    let phase = trouble.unsent_phase(target)?;
+    if is_finished(trouble) && trouble.seen_ms.saturating_add(CLOCK_SLACK_MS) < added_ms {
         None
     } else if trouble.is_of_job() && target.starts_with(WEBHOOK_PREFIX) {
         // A webhook gets an alert for each task instead of the beginning.
@@ -141,7 +163,7 @@ impl Notifier {
     /// Continues with the state that [`NotifyHost::save`] got last. `webhook` is the address of `--alert-webhook`.
     pub fn new(me: DeviceId, network: Arc<dyn PeerNetwork>, stored: Option<&[u8]>, webhook: Option<String>) -> Self {
         let stored: StoredState = stored.and_then(|bytes| serde_json::from_slice(bytes).ok()).unwrap_or_default();
-        let mut state = NotifierState { me, life: RandomState::new().hash_one(0), ..NotifierState::default() };
+        let mut state = NotifierState { me, run_id: RandomState::new().hash_one(0), ..NotifierState::default() };
         state.ledger.merge(stored.entries);
         state.ledger.forgotten_ms = stored.forgotten_ms;
 
@@ -150,7 +172,7 @@ impl Notifier {
             let name = format!("{WEBHOOK_PREFIX}{}", &blake3::hash(url.as_bytes()).to_hex()[..8]);
             let since_ms = stored.webhook.filter(|(earlier, _)| *earlier == name).map(|(_, since_ms)| since_ms);
             if since_ms.is_none() {
-                state.skip_past(&name);
+                state.skip_finished(&name);
             }
             let format = MessageFormat::Json.word().to_owned();
             let added_ms = since_ms.unwrap_or(clock::now().wall_ms);
@@ -178,7 +200,7 @@ impl Notifier {
         result
     }
 
-    /// Begins the trouble with this key. Does nothing if it lasts already, or if nobody would be told.
+    /// Begins the trouble with this key. Does nothing if it lasts already, or if there is no target.
     pub fn raise(&self, key: &str, report: TroubleReport) {
         self.change(|state| {
             if state.has_targets() && !state.ledger.troubles.get(key).is_some_and(Trouble::is_open) {
@@ -191,7 +213,7 @@ impl Notifier {
         });
     }
 
-    /// Ends the trouble with this key, if it lasts. `title` says what is well again.
+    /// Ends the trouble with this key, if it lasts. `title` is the title of the message about the end.
     pub fn end(&self, key: &str, title: &str) {
         self.change(|state| state.ledger.change_trouble(key, |trouble| trouble.end(clock::now().wall_ms, title)));
     }
@@ -215,7 +237,7 @@ impl Notifier {
         self.state().me
     }
 
-    /// Whether anybody would be told of a trouble.
+    /// Whether any target would get an alert.
     pub fn has_targets(&self) -> bool {
         self.state().has_targets()
     }
@@ -259,7 +281,7 @@ impl Notifier {
     /// Stores the ledger if it has changed.
     ///
     /// # Errors
-    /// The disk has not taken it. It stays in memory, and the next call tries again.
+    /// The write has failed. The ledger stays in memory, and the next call tries again.
     pub async fn save(&self, host: &impl NotifyHost) -> Result<(), String> {
         let mut saved = self.0.saved.lock().await;
         let (revision, stored) = {

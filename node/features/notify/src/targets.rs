@@ -99,7 +99,7 @@ impl NotifierState {
                 let why = format!("cannot be added: the cluster has {TARGETS_MAX} targets, which is the limit");
                 return Err(InvalidRequest::new("url", why).into());
             }
-            self.skip_past(&name);
+            self.skip_finished(&name);
         }
 
         (target.added_ms, target.added_by) = (added_ms.unwrap_or(clock::now().wall_ms), self.me);

@@ -170,7 +170,7 @@ impl Trouble {
     }
 
     /// The phase to tell a target next. Of several times that it began meanwhile, the target learns the last.
-    pub(crate) fn untold(&self, target: &str) -> Option<u32> {
+    pub(crate) fn unsent_phase(&self, target: &str) -> Option<u32> {
         let told = self.told.get(target).copied().unwrap_or(0);
         match self.phase.saturating_sub(told) {
             0 => None,
