@@ -1,29 +1,21 @@
 //! Submits, lists and shows batches, and cancels or retries all their tasks.
 
-mod accept;
-mod barriers;
-mod each_device;
-mod flows;
-mod job_slots;
+mod batch;
+mod flow;
 mod large;
 mod legacy;
-mod lines;
 mod map;
-mod map_locks;
-mod map_rows;
 mod overview;
-mod parts;
-mod release;
-mod state;
-mod submission;
+mod single;
+mod submit;
+mod target;
 mod timeline;
-mod unfit;
 
-pub(crate) use accept::accept_batch;
+pub(crate) use batch::state::{BatchState, TaskFilter};
+pub(crate) use large::parts::never_run;
+pub use large::parts::unpack as unpack_part;
 pub(crate) use map::{MapJob, first_run_of};
-pub(crate) use parts::never_run;
-pub use parts::unpack as unpack_part;
-pub(crate) use state::{BatchState, TaskFilter};
+pub(crate) use submit::accept::accept_batch;
 
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;

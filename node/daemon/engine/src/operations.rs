@@ -15,7 +15,6 @@ mod private_inputs;
 pub(crate) mod registered;
 mod resolve;
 pub(crate) mod submit;
-mod target;
 pub(crate) mod task_list;
 
 pub use submit::SubmitOptions;

@@ -5,16 +5,18 @@
 //! [`release`](super::release) submits the parts one after the other, each as a batch with an id derived from that of
 //! the whole. All tasks have idempotency keys, so they are the same whichever device submits them.
 
-use super::parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
-use super::release::submit_part;
-use super::state::BatchState;
-use super::submission::{PlaceError, answer, is_barrier, place_in, refusal};
-use super::unfit::RequirementGroups;
+pub(super) mod parts;
+mod release;
+
+use super::submit::submission::{PlaceError, answer, is_barrier, place_in, refusal};
+use super::submit::unfit::RequirementGroups;
 use crate::handle::NodeApi;
+use crate::jobs::batch::state::BatchState;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert_part;
 use crate::operations::submit::SubmitOptions;
 use crate::software::operations::ChosenLocks;
+use parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
 use rc_node_base::blocking::compute;
 use rc_node_base::clock;
 use rc_node_driver::handle::pending::AcceptedTasks;
@@ -27,6 +29,7 @@ use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::DriverError;
 use rc_node_store::blobs::{BlobRepository, PinGuard};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, CommandRefusal, NewTask, TaskId, TaskSpec};
+use release::submit_part;
 use std::collections::BTreeSet;
 
 /// Most parts: their sizes must fit into the manifest's payload.

@@ -1,14 +1,16 @@
 //! Stores, shows, cancels and retries the [jobs of `map`](rc_node_model::map_job).
 
+mod locks;
 mod reopening;
 mod retries;
+mod rows;
 
 pub(crate) use retries::first_run_of;
 
-use super::parts::never_run;
-use super::state::{BatchState, TaskFilter, is_open};
 use super::{cancel_all, done_to, rows_of};
 use crate::handle::NodeApi;
+use crate::jobs::batch::state::{BatchState, TaskFilter, is_open};
+use crate::jobs::large::parts::never_run;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::operations::task_list::open_statuses;
@@ -311,7 +313,7 @@ impl MapJob {
             let detached = self.add_detached(cluster, &mut view, (batch, files), TaskFilter { from, ..filter }).await;
             rows.extend(detached.into_iter().map(|row| BatchTaskView { index: place(row.index), ..row }));
         }
-        let mut own = super::map_rows::find(cluster, self.id, attached as usize, filter).await;
+        let mut own = rows::find(cluster, self.id, attached as usize, filter).await;
         own.retain(|(index, _)| self.detached().is_none() || *index < attached && !gaps.contains(index));
         own.retain(|(index, _)| progress.commands.iter().all(|listed| listed.index != *index));
         let mut own = rows_of(cluster, own, 1, |_| None).await;

@@ -1,7 +1,8 @@
 //! Sorts the attempts of a job into a lane for each device. Reads a bounded number of records, however large the job is.
 
+mod slots;
+
 use super::as_map_job;
-use super::job_slots::JobDemands;
 use super::overview::sample;
 use crate::aliases::REPEATED_GROUP;
 use crate::handle::NodeApi;
@@ -19,6 +20,7 @@ use rc_node_model::reports::{AttemptReport, TaskReport};
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_node_model::states::{DeviceState, OpenAttempt};
 use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
+use slots::JobDemands;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most records that are read: of ordinary tasks, of failed or repeated ones, of running ones, and of waiting ones.

@@ -2,7 +2,7 @@
 
 use super::MapJob;
 use crate::handle::NodeApi;
-use crate::jobs::state::is_open;
+use crate::jobs::batch::state::is_open;
 use crate::jobs::{done_to, retry_all};
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchDone, BatchView, is_bad_end};

@@ -3,7 +3,7 @@
 
 use super::{MapJob, count};
 use crate::handle::NodeApi;
-use crate::jobs::state::{BatchState, TaskFilter};
+use crate::jobs::batch::state::{BatchState, TaskFilter};
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchTaskView, BatchView};
 use rc_node_model::catalog::MAP_JOB_KEPT_AS;

@@ -14,7 +14,7 @@ const KINDS_MAX: usize = 64;
 
 /// The tasks of a batch, grouped by requirements.
 #[derive(Default)]
-pub(super) struct RequirementGroups {
+pub(in crate::jobs) struct RequirementGroups {
     kinds: Vec<UnfitGroup>,
     tasks: usize,
 }
@@ -28,7 +28,7 @@ struct UnfitGroup {
 }
 
 impl RequirementGroups {
-    pub(super) fn add(&mut self, NewTask { spec, .. }: &NewTask) {
+    pub(in crate::jobs) fn add(&mut self, NewTask { spec, .. }: &NewTask) {
         let is_alike = |kind: &UnfitGroup| {
             (&kind.spec.task_type, &kind.spec.requirements, &kind.spec.required_permissions)
                 == (&spec.task_type, &spec.requirements, &spec.required_permissions)
@@ -44,14 +44,14 @@ impl RequirementGroups {
     }
 
     /// The number of all tasks.
-    pub(super) const fn tasks(&self) -> usize {
+    pub(in crate::jobs) const fn tasks(&self) -> usize {
         self.tasks
     }
 }
 
 /// The groups that no device can run; `tasks` are the ids of the accepted tasks. Includes tasks that wait for others,
 /// because they would wait in vain.
-pub(super) async fn unfit<N: NodeApi>(
+pub(in crate::jobs) async fn unfit<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     kinds: &RequirementGroups,
     tasks: &[TaskId],

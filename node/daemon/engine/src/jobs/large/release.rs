@@ -1,10 +1,10 @@
-//! Submits the next part of a [large batch](super::large) when less than one part of it is open. Every device that
+//! Submits the next part of a [large batch](crate::jobs::large) when less than one part of it is open. Every device that
 //! stores the manifest watches the batch. The first in line acts at once, the others if nothing happens.
 
 use super::parts::{LargeBatchManifest, stored_bytes, unpack};
-use super::state::is_open;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
+use crate::jobs::batch::state::is_open;
 use crate::operations::ClusterOperations;
 use crate::operations::accept::devices_up;
 use crate::operations::concurrently::each;

@@ -2,10 +2,10 @@
 //! description, then a line for each task.
 
 use super::accept::accept_batch;
-use super::large::LargeBatchWriter;
-use super::parts::PART_BYTES;
 use super::submission::BatchTaskCounter;
 use crate::handle::NodeApi;
+use crate::jobs::large::LargeBatchWriter;
+use crate::jobs::large::parts::PART_BYTES;
 use crate::operations::ClusterOperations;
 use crate::operations::submit::SubmitOptions;
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! Gives the [resolver](rc_node_model::target) the tasks and the jobs of this node.
 
-use super::ClusterOperations;
 use crate::handle::NodeApi;
 use crate::jobs::batch_status;
+use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::target::{self, TargetLookup, TargetScope, TargetView};

@@ -1,10 +1,10 @@
-//! Accepts the tasks of a batch or flow: in one piece, or as a [large batch](super::large) if they are too many.
+//! Accepts the tasks of a batch or flow: in one piece, or as a [large batch](crate::jobs::large) if they are too many.
 
 use super::each_device::spread;
-use super::large::LargeBatchWriter;
 use super::submission::{BatchTaskCounter, PlaceError, answer, is_barrier, place_in, refusal};
 use super::unfit::RequirementGroups;
 use crate::handle::NodeApi;
+use crate::jobs::large::LargeBatchWriter;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use crate::operations::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};

@@ -17,13 +17,13 @@ pub(crate) type PlaceError<'a> = &'a (dyn Fn(InvalidRequest, usize) -> InvalidRe
 
 /// Counts the user's tasks and the barriers of a batch, and gives them their idempotency keys.
 #[derive(Clone, Copy, Default)]
-pub(super) struct BatchTaskCounter {
-    pub(super) tasks: u32,
-    pub(super) barriers: u32,
+pub(in crate::jobs) struct BatchTaskCounter {
+    pub(in crate::jobs) tasks: u32,
+    pub(in crate::jobs) barriers: u32,
 }
 
 impl BatchTaskCounter {
-    pub(super) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), InvalidRequest> {
+    pub(in crate::jobs) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), InvalidRequest> {
         let (count, kind) = match &mut request.marks.barrier {
             Some(before) => {
                 *before = self.tasks;
@@ -36,12 +36,12 @@ impl BatchTaskCounter {
     }
 }
 
-pub(super) fn is_barrier(task: &NewTask) -> bool {
+pub(in crate::jobs) fn is_barrier(task: &NewTask) -> bool {
     BarrierMarks::of(&task.spec).barrier.is_some()
 }
 
 /// Gives the tasks their places in a batch, barriers last.
-pub(super) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
+pub(in crate::jobs) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
     let of = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
     let (barriers, others): (Vec<_>, Vec<_>) = tasks.iter_mut().partition(|task| is_barrier(task));
     for (index, task) in (0..).zip(others.into_iter().chain(barriers)) {
@@ -50,7 +50,7 @@ pub(super) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
 }
 
 /// The problem for a refused batch. Its tasks differ from those of another batch even where they are the same command.
-pub(super) fn refusal(error: DriverError) -> ApiProblem {
+pub(in crate::jobs) fn refusal(error: DriverError) -> ApiProblem {
     let DriverError::Refused(CommandRefusal::KeyConflict { earlier }) = error else { return error.into() };
     let detail =
         format!("the batch of task {earlier} was submitted with this key, and has other tasks than the request");
@@ -58,7 +58,7 @@ pub(super) fn refusal(error: DriverError) -> ApiProblem {
 }
 
 /// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
-pub(super) async fn answer<N: NodeApi>(
+pub(in crate::jobs) async fn answer<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     batch: BatchId,
     head: BatchHead,

@@ -1,8 +1,8 @@
 //! Ends the job of a `map` whose process was killed. That process holds the lock of a file, and removes it at its end.
 
 use super::MapJob;
-use super::state::BatchState;
 use crate::handle::NodeHandle;
+use crate::jobs::batch::state::BatchState;
 use crate::operations::ClusterOperations;
 use rc_node_base::file_lock::FileLock;
 use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION, MapProgress};

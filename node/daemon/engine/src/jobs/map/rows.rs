@@ -1,7 +1,7 @@
 //! Finds the commands that the process of a `map` has submitted one by one. Only their labels tell their places.
 
-use super::state::TaskFilter;
 use crate::handle::NodeApi;
+use crate::jobs::batch::state::TaskFilter;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_model::job::JobRef;

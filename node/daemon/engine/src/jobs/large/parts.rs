@@ -1,4 +1,4 @@
-//! The stored form of a [large batch](super::large): its manifest, and its parts as compressed CBOR. Other devices read
+//! The stored form of a [large batch](crate::jobs::large): its manifest, and its parts as compressed CBOR. Other devices read
 //! both, so later versions must.
 
 use rc_node_model::api::NO_TIMEOUT;
@@ -8,7 +8,7 @@ use rc_scheduler::{BatchId, Bytes, NewTask, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 
 /// A part ends after this many bytes, or at the size of an ordinary batch.
-pub(super) const PART_BYTES: usize = 8 << 20;
+pub(in crate::jobs) const PART_BYTES: usize = 8 << 20;
 /// Longest part that is read, bytes; its last task may exceed the size above.
 const PART_BYTES_MAX: usize = 4 * PART_BYTES;
 /// The fastest level of deflate. The tasks of a batch are so alike that it leaves a few bytes of each.
@@ -16,25 +16,25 @@ const COMPRESSION: u8 = 1;
 
 /// The payload of the first task of a large batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LargeBatchManifest {
-    pub(super) batch: BatchId,
-    pub(super) parts: Vec<PartSize>,
+pub(in crate::jobs) struct LargeBatchManifest {
+    pub(in crate::jobs) batch: BatchId,
+    pub(in crate::jobs) parts: Vec<PartSize>,
     /// The hash of the ids of all tasks.
-    pub(super) digest: String,
+    pub(in crate::jobs) digest: String,
 }
 
 /// The number of the user's tasks in a part, and of the barriers behind them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct PartSize(pub(super) u32, pub(super) u32);
+pub(in crate::jobs) struct PartSize(pub(in crate::jobs) u32, pub(in crate::jobs) u32);
 
 impl LargeBatchManifest {
-    pub(super) fn of(report: &TaskReport) -> Option<Self> {
+    pub(in crate::jobs) fn of(report: &TaskReport) -> Option<Self> {
         report.spec.as_ref().filter(|spec| spec.task_type == LARGE_BATCH_KEPT_AS)?;
         serde_json::from_slice(&report.payload).ok()
     }
 
     /// A task with the manifest. While it is open, the devices that store it attend to the batch.
-    pub(super) fn task(&self) -> NewTask {
+    pub(in crate::jobs) fn task(&self) -> NewTask {
         NewTask::new(never_run(LARGE_BATCH_KEPT_AS), serde_json::to_vec(self).unwrap_or_default().into())
     }
 }
@@ -44,12 +44,12 @@ pub(crate) fn never_run(task_type: &str) -> TaskSpec {
 }
 
 /// The approximate length of a task in a part, bytes.
-pub(super) fn stored_bytes(task: &NewTask) -> usize {
+pub(in crate::jobs) fn stored_bytes(task: &NewTask) -> usize {
     let NewTask { spec, payload, after_new } = task;
     128 + spec.extra.len() + payload.len() + size_of::<TaskId>() * (spec.after.len() + after_new.len())
 }
 
-pub(super) fn pack(tasks: &[NewTask]) -> Vec<u8> {
+pub(in crate::jobs) fn pack(tasks: &[NewTask]) -> Vec<u8> {
     let tasks = Vec::from_iter(tasks.iter().map(|task| (&task.spec, &task.payload)));
     let mut cbor = Vec::new();
     let written = ciborium::into_writer(&tasks, &mut cbor);

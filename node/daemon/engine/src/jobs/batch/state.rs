@@ -1,7 +1,7 @@
 //! Collects the state of a batch from all devices. Joins the parts of a large batch, and sets barriers aside.
 
-use super::parts::{LargeBatchManifest, PartSize};
 use crate::handle::NodeApi;
+use crate::jobs::large::parts::{LargeBatchManifest, PartSize};
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use futures_util::{StreamExt, stream};
@@ -41,24 +41,24 @@ pub(crate) struct BatchState {
     /// The barriers with one of its statuses.
     pub(crate) barriers: Vec<TaskId>,
     /// The task at its first place.
-    pub(super) first: Option<TaskReport>,
+    pub(in crate::jobs) first: Option<TaskReport>,
     /// The manifest of a large batch, with the task that has it.
-    pub(super) manifest: Option<(TaskId, LargeBatchManifest)>,
-    pub(super) unsubmitted: Vec<UnsubmittedPart>,
+    pub(in crate::jobs) manifest: Option<(TaskId, LargeBatchManifest)>,
+    pub(in crate::jobs) unsubmitted: Vec<UnsubmittedPart>,
 }
 
 /// A part of a large batch that was not submitted in full.
-pub(super) struct UnsubmittedPart {
+pub(in crate::jobs) struct UnsubmittedPart {
     /// The task that stores it.
-    pub(super) system_task: TaskId,
+    pub(in crate::jobs) system_task: TaskId,
     /// The number of the user's tasks that exist only there.
-    pub(super) tasks: usize,
+    pub(in crate::jobs) tasks: usize,
     /// Otherwise it was cancelled.
-    pub(super) is_waiting: bool,
+    pub(in crate::jobs) is_waiting: bool,
 }
 
 /// Whether a task is known, has not ended, and is not being cancelled.
-pub(super) fn is_open(status: Option<Status>) -> bool {
+pub(in crate::jobs) fn is_open(status: Option<Status>) -> bool {
     status.is_some_and(|status| !status.is_terminal() && status != Status::Cancelling)
 }
 
@@ -165,7 +165,7 @@ impl JoinedParts<'_> {
 
 impl BatchState {
     /// The first task of a batch.
-    pub(super) async fn first_task<N: NodeApi>(
+    pub(in crate::jobs) async fn first_task<N: NodeApi>(
         cluster: &ClusterOperations<N>,
         batch: BatchId,
     ) -> Result<TaskReport, ApiProblem> {
@@ -230,7 +230,7 @@ impl BatchState {
     }
 
     /// The wanted tasks with their barriers, each after those that it waits for. A task counts as 1, a barrier as 0.
-    pub(super) async fn in_order<N: NodeApi>(&self, cluster: &ClusterOperations<N>) -> Vec<(TaskId, usize)> {
+    pub(in crate::jobs) async fn in_order<N: NodeApi>(&self, cluster: &ClusterOperations<N>) -> Vec<(TaskId, usize)> {
         let before = |barrier: TaskId| async move {
             let report = cluster.node().task(barrier).await.ok()?;
             let spec = report.spec?;

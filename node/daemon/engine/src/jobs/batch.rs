@@ -1,0 +1,3 @@
+//! Batches: tasks that were submitted together.
+
+pub(super) mod state;
