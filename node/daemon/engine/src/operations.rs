@@ -91,8 +91,8 @@ pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve
         runners.spawn(crate::services::keep_port(handle.detached(), rule));
     }
 
-    runners.spawn(cluster.clone().watch_map_processes());
-    runners.spawn(cluster.run_large_batches());
+    runners.spawn(crate::jobs::watch_map_processes(cluster.clone()));
+    runners.spawn(crate::jobs::run_large_batches(cluster));
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));
     runners.spawn(crate::volumes::run(handle.detached()));

@@ -10,8 +10,10 @@
 //! Each `retry --fresh` is stored as a further job, to which the last report of the run before it points.
 
 use crate::api::{BatchView, InvalidRequest};
+use crate::catalog::MAP_JOB_KEPT_AS;
+use crate::reports::TaskReport;
 use rc_node_base::units::show_duration;
-use rc_scheduler::TaskId;
+use rc_scheduler::{BatchId, TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -81,6 +83,15 @@ pub struct MapHead {
     /// For `retry --fresh`, the id of the job with which the user has begun.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_run: Option<String>,
+}
+
+impl MapHead {
+    /// The job that a run of `retry --fresh` belongs to, if this task is the head of such a run.
+    #[must_use]
+    pub fn first_run_of(head: &TaskReport) -> Option<BatchId> {
+        head.spec.as_ref().filter(|spec| spec.task_type == MAP_JOB_KEPT_AS)?;
+        serde_json::from_slice::<Self>(&head.payload).ok()?.first_run?.parse().ok()
+    }
 }
 
 /// A report of the process that has the files. All numbers count files.

@@ -4,7 +4,7 @@
 use super::dismissal::is_dismissed;
 use super::maps;
 use crate::handle::NodeApi;
-use crate::jobs::as_map_job;
+use crate::jobs::Job;
 use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;
@@ -135,18 +135,16 @@ async fn failed_job<N: NodeApi>(
 
     let batch_of = |task: &TaskReport| JobId::of(task).batch();
     if let Some(batch) = batch_of(tasks[0]).filter(|batch| tasks.iter().all(|task| batch_of(task) == Some(*batch)))
-        && let Ok((map, whole)) = as_map_job(cluster, batch).await
+        && let Ok(loaded) = Job::load(cluster, batch).await
     {
-        // An agent repeats a failed file with a new task, and so does `--resume`.
-        if let Some(map) = &map
-            && (whole.completed == whole.total || maps::is_superseded(cluster, map, &whole, newer).await)
-        {
+        if loaded.has_replaced_failures() || maps::is_superseded(cluster, &loaded, newer).await {
             return None;
         }
 
+        let no_retry = loaded.why_no_retry();
+        let whole = loaded.view;
         // The report of a `map` with these failures may still be to come.
         let failed = if whole.failed > 0 { whole.failed } else { tasks.len() };
-        let no_retry = map.and_then(|map| map.why_no_retry());
         job.no_retry = no_retry.is_some() || tasks[0].are_files_removed();
         job.name = short(&whole.name.or(whole.description).unwrap_or_else(|| batch.to_string()));
         job.batch_id = Some(whole.batch_id);
@@ -191,7 +189,7 @@ async fn add_retried<N: NodeApi>(
         }
 
         if let Some(job) = job
-            && let Ok((_, whole)) = as_map_job(cluster, job).await
+            && let Ok(Job { view: whole, .. }) = Job::load(cluster, job).await
         {
             note.name = short(&whole.name.or(whole.description).unwrap_or(whole.batch_id));
         }

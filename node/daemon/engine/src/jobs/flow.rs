@@ -1,8 +1,9 @@
 //! Submits flows as batches, and shows the state of their tasks.
 
-use super::{BatchState, TaskFilter, accept_batch, views};
+use super::operations::views;
+use super::{BatchState, TaskFilter, accept_batch};
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
+use crate::jobs::JobOperations;
 use crate::operations::concurrently::each;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::submit::SubmitOptions;
@@ -19,10 +20,13 @@ use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery};
 use rc_scheduler::{Status, TaskId};
 use std::collections::BTreeMap;
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits the flow that `body` has as JSON, as a whole or not at all.
-    #[doc(hidden)]
-    pub async fn submit_flow(&self, body: Vec<u8>, options: &SubmitOptions<'_>) -> Result<BatchAccepted, ApiProblem> {
+    pub(crate) async fn submit_flow(
+        &self,
+        body: Vec<u8>,
+        options: &SubmitOptions<'_>,
+    ) -> Result<BatchAccepted, ApiProblem> {
         // A short flow may have many tasks.
         let (head, requests, names) = compute(usize::MAX, move || {
             let plan = parse_flow(&body)?;
@@ -36,24 +40,22 @@ impl<N: NodeApi> ClusterOperations<N> {
             let field = names.get(index).map_or_else(String::new, |name| format!("tasks.{name}."));
             InvalidRequest { field: format!("{field}{}", error.field), ..error }
         };
-        accept_batch(self, requests, head, options, &of).await
+        accept_batch(self.cluster, requests, head, options, &of).await
     }
 
     /// The newest flows.
-    #[doc(hidden)]
-    pub async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
-        views(self, query, |view| view.job_kind() == JobKind::Flow).await
+    pub(crate) async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
+        views(self.cluster, query, |view| view.job_kind() == JobKind::Flow).await
     }
 
     /// The flow that `id` means, with all its tasks.
-    #[doc(hidden)]
-    pub async fn show_flow(&self, id: &str) -> Result<FlowView, ApiProblem> {
-        let batch = self.resolve_batch(id).await?;
+    pub(crate) async fn show_flow(&self, id: &str) -> Result<FlowView, ApiProblem> {
+        let batch = self.cluster.resolve_batch(id).await?;
         let BatchState { found, mut view, wanted, barriers, .. } =
-            BatchState::of(self, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;
+            BatchState::of(self.cluster, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;
         view.more = view.total > BATCH_TASKS_SHOWN_MAX;
 
-        let report = |task| self.node().task(task);
+        let report = |task| self.cluster.node().task(task);
         let reports = each(wanted.iter().copied(), |(_, task)| report(task)).await;
         let barriers = each(barriers.into_iter(), report).await;
         let called: BTreeMap<TaskId, String> = reports
@@ -65,7 +67,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
             wanted.into_iter().zip(reports).map(|((index, task), report)| (index, (task, report.ok()))).collect();
-        let names = self.names().await;
+        let names = self.cluster.names().await;
         let tasks = (0..).zip(&found.statuses).take(BATCH_TASKS_SHOWN_MAX).map(|(index, status)| {
             let (task, report) = reports.remove(&index).map_or((None, None), |(task, report)| (Some(task), report));
             row(task, *status, report.as_ref(), &called, &names)

@@ -6,7 +6,7 @@
 //! the whole. All tasks have idempotency keys, so they are the same whichever device submits them.
 
 pub(super) mod parts;
-mod release;
+pub(super) mod release;
 
 use super::submit::submission::{PlaceError, answer, is_barrier, place_in, refusal};
 use super::submit::unfit::RequirementGroups;

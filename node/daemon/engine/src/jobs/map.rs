@@ -1,14 +1,13 @@
 //! Stores, shows, cancels and retries the [jobs of `map`](rc_node_model::map_job).
 
-mod locks;
+pub(super) mod locks;
 mod reopening;
 mod retries;
 mod rows;
 
-pub(crate) use retries::first_run_of;
-
-use super::{cancel_all, done_to, rows_of};
+use super::batch::{cancel_all, done_to, rows_of};
 use crate::handle::NodeApi;
+use crate::jobs::JobOperations;
 use crate::jobs::batch::state::{BatchState, TaskFilter, is_open};
 use crate::jobs::large::parts::never_run;
 use crate::operations::ClusterOperations;
@@ -33,18 +32,18 @@ const SAMPLE_MAX: usize = 500;
 const OTHER_TASKS_MAX: usize = 100;
 
 /// A job as the devices have it now.
-pub(crate) struct MapJob {
+pub(super) struct MapJob {
     id: BatchId,
     /// The task that is open while a process works on the job: the agent's, or else the head.
-    life: Option<TaskReport>,
+    process_task: Option<TaskReport>,
     has_agent: bool,
     /// For a run of `retry --fresh`, the job with which the user has begun.
     pub(super) first_run: Option<BatchId>,
     /// The open reports, which retain the job and its commands until their results are fetched.
     holds: Vec<TaskId>,
     /// The newest report, and the name of the device that stored it.
-    pub(crate) progress: MapProgress,
-    pub(crate) device: Option<String>,
+    pub(super) progress: MapProgress,
+    pub(super) device: Option<String>,
 }
 
 /// The task at this place of a job.
@@ -68,15 +67,14 @@ fn job_id(text: &str) -> Result<BatchId, InvalidRequest> {
     id.ok_or_else(|| InvalidRequest::new("id", "is not the id of a job"))
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// Stores the head of a job, and returns its id. An agent and its submitter both do that.
-    #[doc(hidden)]
-    pub async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
+    pub(crate) async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
         let agent = request.agent.map(|task| task.parse()).transpose();
         let agent = agent.map_err(|_| InvalidRequest::new("agent", "is not the id of a task"))?;
         let job = job_id(id)?;
         let mended = match &request.mends {
-            Some(earlier) => MapJob::with_batch(self, job_id(earlier)?).await?,
+            Some(earlier) => MapJob::with_batch(self.cluster, job_id(earlier)?).await?,
             None => None,
         };
         let first_run = mended.as_ref().map(|earlier| earlier.whole().to_string());
@@ -84,23 +82,22 @@ impl<N: NodeApi> ClusterOperations<N> {
         head.spec.extra = BatchHead::new(request.name, request.description, false)?.encode_sorted();
         head.spec.idempotency_key = agent.map(|agent| format!("map/{agent}"));
 
-        let head = self.node().submit(vec![head], Some(1)).await?.tasks.first().copied().unwrap_or_default();
+        let head = self.cluster.node().submit(vec![head], Some(1)).await?.tasks.first().copied().unwrap_or_default();
         if agent.is_some() {
             // The other one may have done it.
-            drop(self.node().cancel(head).await);
-        } else if let Some(node) = self.node().driver_handle() {
-            rc_node_base::boxed::spawn(ClusterOperations::new(node.detached()).watch_map_process(job));
+            drop(self.cluster.node().cancel(head).await);
+        } else if let Some(node) = self.cluster.node().driver_handle() {
+            rc_node_base::boxed::spawn(locks::watch_map_process(ClusterOperations::new(node.detached()), job));
         }
 
         if let Some(earlier) = mended {
-            earlier.hand_failures_to(self, job).await?;
+            earlier.hand_failures_to(self.cluster, job).await?;
         }
         Ok(head)
     }
 
     /// Stores a report, and returns the number of disks that have it.
-    #[doc(hidden)]
-    pub async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
+    pub(crate) async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
         let job = job_id(id)?;
         let number = progress.number.max(1);
         let mut report = note(job, number, &progress);
@@ -115,32 +112,31 @@ impl<N: NodeApi> ClusterOperations<N> {
             retained_by(job, &progress).for_each(|target| target.add_to(&mut report.spec));
         }
 
-        let accepted = self.node().submit(vec![report], (!goes_on).then_some(1)).await?;
+        let accepted = self.cluster.node().submit(vec![report], (!goes_on).then_some(1)).await?;
         if !is_hold {
-            each(accepted.tasks.into_iter(), |task| self.node().cancel(task)).await;
+            each(accepted.tasks.into_iter(), |task| self.cluster.node().cancel(task)).await;
         }
         Ok(accepted.least)
     }
 
     /// The facts of the job that `id` means.
-    #[doc(hidden)]
-    pub async fn show_map_job(&self, id: &str) -> Result<MapJobView, ApiProblem> {
-        let batch = self.resolve_batch(id).await?;
-        let state = BatchState::of(self, batch, TaskFilter::first(0, &[])).await?;
-        let Some(job) = MapJob::of(self, &state).await? else {
+    pub(crate) async fn show_map_job(&self, id: &str) -> Result<MapJobView, ApiProblem> {
+        let batch = self.cluster.resolve_batch(id).await?;
+        let state = BatchState::of(self.cluster, batch, TaskFilter::first(0, &[])).await?;
+        let Some(job) = MapJob::of(self.cluster, &state).await? else {
             return Err(ApiProblem::new(ErrorCode::NoBatch, format!("batch {batch} is not a map")));
         };
 
-        let next = job.next_run(self, TaskFilter::first(0, &[])).await;
+        let next = job.next_run(self.cluster, TaskFilter::first(0, &[])).await;
         let no_retry = next.as_ref().map_or(&job, |(next, _)| next).why_no_retry();
         let hold = if !job.has_agent { job.holds.last().copied() } else { None };
         Ok(MapJobView {
             batch_id: batch.to_string(),
-            devices: job.devices(self).await,
-            attach_line: job.attach_line(self, &state.view).await,
+            devices: job.devices(self.cluster).await,
+            attach_line: job.attach_line(self.cluster, &state.view).await,
             no_retry,
             device: job.device,
-            task_id: hold.or(job.life.map(|task| task.id)).map(|task| task.to_string()).unwrap_or_default(),
+            task_id: hold.or(job.process_task.map(|task| task.id)).map(|task| task.to_string()).unwrap_or_default(),
             has_agent: job.has_agent,
             progress: job.progress,
         })
@@ -175,7 +171,7 @@ impl MapJob {
         }
         let MapHead { agent, .. } =
             head.and_then(|head| serde_json::from_slice(&head.payload).ok()).unwrap_or_default();
-        let life = match agent {
+        let process_task = match agent {
             Some(agent) => cluster.node().task(agent).await.ok(),
             None => head.cloned(),
         };
@@ -194,13 +190,13 @@ impl MapJob {
         let is_hold = |index: u32| index > 0 && is_open(notes.statuses.get(index as usize).copied().flatten());
         let holds = notes.tasks.iter().filter(|(index, _)| is_hold(*index)).map(|(_, task)| *task).collect();
 
-        let device = if agent.is_some() { life.as_ref().and_then(|task| task.device) } else { acceptor };
+        let device = if agent.is_some() { process_task.as_ref().and_then(|task| task.device) } else { acceptor };
         let names = cluster.names().await;
         Ok(Some(Self {
             id,
-            life,
+            process_task,
             has_agent: agent.is_some(),
-            first_run: head.and_then(first_run_of),
+            first_run: head.and_then(MapHead::first_run_of),
             holds,
             progress,
             device: device.map(|id| names.name(id)),
@@ -208,7 +204,7 @@ impl MapJob {
     }
 
     /// The job that has this id, or whose detached commands have it.
-    pub(crate) async fn with_batch<N: NodeApi>(
+    pub(super) async fn with_batch<N: NodeApi>(
         cluster: &ClusterOperations<N>,
         batch: BatchId,
     ) -> Result<Option<Self>, ApiProblem> {
@@ -221,11 +217,11 @@ impl MapJob {
     }
 
     fn is_running(&self) -> bool {
-        is_open(self.life.as_ref().map(|task| task.status)) && (self.has_agent || !self.progress.is_last)
+        is_open(self.process_task.as_ref().map(|task| task.status)) && (self.has_agent || !self.progress.is_last)
     }
 
     /// The line that writes the results which the job retains. It has the job's name, unless that means another job.
-    pub(crate) async fn attach_line<N: NodeApi>(
+    pub(super) async fn attach_line<N: NodeApi>(
         &self,
         cluster: &ClusterOperations<N>,
         view: &BatchView,
@@ -250,7 +246,7 @@ impl MapJob {
     }
 
     /// Why a retry would be refused now.
-    pub(crate) fn why_no_retry(&self) -> Option<String> {
+    pub(super) fn why_no_retry(&self) -> Option<String> {
         if self.is_running() {
             return Some("the map still runs; retry it when it has ended, or cancel it first".to_owned());
         }
@@ -277,7 +273,7 @@ impl MapJob {
     /// The error of an agent that has ended for another reason than failed commands.
     fn agent_failure(&self) -> Option<&TaskReport> {
         let is_explained = self.progress.is_last && self.progress.failed > 0;
-        self.life.as_ref().filter(|task| is_bad_end(task.status) && !is_explained)
+        self.process_task.as_ref().filter(|task| is_bad_end(task.status) && !is_explained)
     }
 
     /// Turns the view of the job's own tasks into one of its files. Lists the commands that the filter asks for.
@@ -362,7 +358,7 @@ impl MapJob {
         let is_single = task.spec.as_ref().is_some_and(|spec| spec.batch.is_none());
         is_single
             && JobId::of(task) == JobId::Batch(self.id)
-            && self.life.as_ref().is_none_or(|life| life.id != task.id)
+            && self.process_task.as_ref().is_none_or(|process_task| process_task.id != task.id)
     }
 
     /// The rows of the listed commands. Counts those whose tasks have the last word.
@@ -452,21 +448,21 @@ impl MapJob {
     }
 
     /// Lets the retention of the job and of its commands begin.
-    pub(crate) async fn release<N: NodeApi>(&self, cluster: &ClusterOperations<N>) {
+    pub(super) async fn release<N: NodeApi>(&self, cluster: &ClusterOperations<N>) {
         // Another device may have done it.
         each(self.holds.clone().into_iter(), |task| cluster.node().cancel(task)).await;
     }
 
     /// The batch and the further tasks whose results the job retains; `None` if it retains nothing.
-    pub(crate) fn held_commands(&self) -> Option<(Option<BatchId>, Vec<TaskId>)> {
+    pub(super) fn held_commands(&self) -> Option<(Option<BatchId>, Vec<TaskId>)> {
         let commands = || (self.detached().map(|(batch, _)| batch), self.followed().map(|(_, task)| task).collect());
         (self.progress.is_last && !self.holds.is_empty()).then(commands)
     }
 
     /// Stops the process, and cancels the commands that run without it.
     pub(super) async fn cancel<N: NodeApi>(&self, cluster: &ClusterOperations<N>, view: BatchView) -> BatchDone {
-        let life = self.life.iter().filter(|task| is_open(Some(task.status))).map(|task| task.id);
-        let mut tasks: Vec<_> = life.chain(self.followed().map(|(_, task)| task)).collect();
+        let process_task = self.process_task.iter().filter(|task| is_open(Some(task.status))).map(|task| task.id);
+        let mut tasks: Vec<_> = process_task.chain(self.followed().map(|(_, task)| task)).collect();
         if !self.is_running() {
             // A process that was killed has left its commands running.
             tasks.extend(

@@ -1,20 +1,19 @@
 //! Lists what users have started, with one row for each job however many tasks it has, and finds the tasks of a job.
 
-use super::{BatchState, MapJob, TaskFilter, as_map_job};
+use super::job::FetchLine;
+use super::single::{is_suspended, single_row};
+use super::{BatchState, Job, TaskFilter};
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
+use crate::jobs::JobOperations;
 use crate::operations::concurrently::each;
-use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;
-use rc_node_base::clock;
 use rc_node_base::text::mentions;
 use rc_node_driver::attempts::private_output::hides_errors;
-use rc_node_model::api::{DeviceNames, JobOverview, JobView, TaskView};
+use rc_node_model::api::{DeviceNames, JobOverview, JobView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
-use rc_node_model::job::{JobId, JobKind, seconds_left};
+use rc_node_model::job::JobId;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{JobRemarks, PastSuspension, Repetition};
-use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::JobListQuery;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{BatchId, Status, TaskId};
@@ -38,40 +37,14 @@ pub(super) fn sample(tasks: &[TaskId], count: usize) -> impl Iterator<Item = (Ta
     })
 }
 
-fn is_suspended(task: &TaskReport) -> bool {
-    task.cause.as_ref().is_some_and(|cause| cause.suspension().is_some())
-}
-
-fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
-    let view = TaskView::new(task, names);
-    let share = task.progress.map(|percent| f64::from(percent) / 100.0);
-    let started_ms = task.attempt().and_then(|attempt| attempt.started_wall_ms).filter(|ms| *ms > 0);
-    let seconds = started_ms.map(|ms| clock::now().wall_ms.saturating_sub(ms) as f64 / 1e3);
-
-    let mut row = JobView::default();
-    row.id = view.task_id;
-    row.kind = JobKind::Task.word().to_owned();
-    row.name = view.name;
-    row.command = view.command.or(view.task_type);
-    row.by_status.insert(view.status, 1);
-    row.suspended = is_suspended(task).into();
-    row.progress = if task.status == Status::Completed { Some(1.0) } else { share };
-    row.eta_seconds = share.zip(seconds).and_then(|(share, seconds)| seconds_left(share, 1.0 - share, seconds));
-    row.devices.extend(view.device.filter(|_| task.status != Status::Pending));
-    row.submitted_at = view.submitted_at;
-    row
-}
-
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// The open jobs, or the last ended ones with all maps whose results wait; the newest first.
-    #[doc(hidden)]
-    pub async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
+    pub(crate) async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
         Ok(self.find_jobs(ended, NEWEST_MAX).await?.jobs)
     }
 
     /// Both lists. It searches further than a page that asks again and again should.
-    #[doc(hidden)]
-    pub async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
+    pub(crate) async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
         let mut overview = self.find_jobs(false, LEASED_MAX).await?;
         let ended = self.find_jobs(true, LEASED_MAX).await?;
 
@@ -83,8 +56,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Finds the open or the `ended` jobs through so many of the newest tasks.
     async fn find_jobs(&self, ended: bool, tasks_max: u32) -> Result<JobOverview, ApiProblem> {
-        let node = self.node();
-        let names = self.names().await;
+        let node = self.cluster.node();
+        let names = self.cluster.names().await;
         let ends = Status::ALL.iter().copied().filter(|status| status.is_terminal());
         let (which, most) = if ended { (ends.collect(), ENDED_MAX) } else { (open_statuses(), OPEN_MAX) };
         let (mut tasks, _) = node.list(tasks_max, which).await?;
@@ -96,7 +69,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let mut is_cut = tasks.len() >= tasks_max as usize;
         let mut hidden = Vec::new();
         if is_cut {
-            hidden.extend(self.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
+            hidden.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
             if !ended {
                 let (leased, _) = node.list(LEASED_MAX, vec![Status::Assigned, Status::Running]).await?;
                 tasks = leased.into_iter().chain(maps).chain(tasks).collect();
@@ -152,25 +125,28 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The row of a batch or of the job that it mends, if it is a job of its own and `is_over` applies.
-    async fn batch_row(&self, mut batch: BatchId, is_over: bool) -> Option<JobView> {
-        let (mut map, mut view) = as_map_job(self, batch).await.ok()?;
-        if let Some(job) = map.as_ref().and_then(|run| run.first_run)
-            && let Ok(whole) = as_map_job(self, job).await
+    async fn batch_row(&self, batch: BatchId, is_over: bool) -> Option<JobView> {
+        let mut job = Job::load(self.cluster, batch).await.ok()?;
+        if let Some(first) = job.first_run()
+            && let Ok(whole) = Job::load(self.cluster, first).await
         {
-            batch = job;
-            (map, view) = whole;
+            job = whole;
         }
-        if view.is_over() != is_over || view.parent_job().is_some() {
+        if job.view.is_over() != is_over || job.view.parent_job().is_some() {
             return None;
         }
 
         let mut row = JobView::default();
-        if is_over && let Some(map) = &map {
-            row.fetch_line = map.attach_line(self, &view).await;
-            if row.fetch_line.is_some() {
-                row.fetch_device.clone_from(&map.device);
+        if is_over {
+            if let Some(FetchLine { line, device }) = job.fetch_line(self.cluster).await {
+                row.fetch_line = Some(line);
+                row.fetch_device = device;
             }
+            row.devices.extend(job.reported_devices().cloned());
         }
+
+        let commands = job.user_batch();
+        let view = job.view;
         row.id = view.batch_id;
         row.kind = view.kind;
         row.name = view.name;
@@ -179,17 +155,17 @@ impl<N: NodeApi> ClusterOperations<N> {
         row.progress = Some(view.progress);
         row.eta_seconds = view.eta_seconds;
         row.submitted_at = view.submitted_at;
-        row.devices.extend(map.iter().filter(|_| is_over).flat_map(|map| map.progress.devices.keys().cloned()));
 
         let count = if is_over { SAMPLE_MAX } else { usize::from(row.command.is_none()) };
-        if let Some(commands) = commands_of(batch, map.as_ref())
+        if let Some(commands) = commands
             && count > 0
-            && let Ok(state) = BatchState::of(self, commands, TaskFilter::first(count * count, Status::ALL)).await
+            && let Ok(state) =
+                BatchState::of(self.cluster, commands, TaskFilter::first(count * count, Status::ALL)).await
         {
             let ids: Vec<_> = state.wanted.iter().map(|(_, task)| *task).collect();
             let chosen = Vec::from_iter(sample(&ids, count));
-            let names = self.names().await;
-            for task in each(chosen.into_iter(), |(task, _)| self.node().task(task)).await.iter().flatten() {
+            let names = self.cluster.names().await;
+            for task in each(chosen.into_iter(), |(task, _)| self.cluster.node().task(task)).await.iter().flatten() {
                 let task = single_row(task, &names);
                 row.command = row.command.or(task.command);
                 row.devices.extend(task.devices.into_iter().filter(|_| is_over));
@@ -199,32 +175,30 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The ids of the tasks of the job that `id` means.
-    #[doc(hidden)]
-    pub async fn job_tasks(&self, id: &str) -> Result<Vec<String>, ApiProblem> {
+    pub(crate) async fn job_tasks(&self, id: &str) -> Result<Vec<String>, ApiProblem> {
         let mut ids = Vec::new();
-        for run in self.runs_of(self.resolve_batch(id).await?).await {
-            let map = MapJob::with_batch(self, run).await?;
-            ids.extend(self.tasks_of_job(run, map.as_ref()).await?.iter().map(|(task, _)| task.to_string()));
+        for run in self.runs_of(self.cluster.resolve_batch(id).await?).await {
+            ids.extend(Job::tasks_of(self.cluster, run).await?.iter().map(|(task, _)| task.to_string()));
         }
         Ok(ids)
     }
 
     /// The remarks about the first tasks of a batch. Tasks that cannot be read are left out.
-    #[doc(hidden)]
-    pub async fn batch_remarks(&self, id: &str) -> Result<JobRemarks, ApiProblem> {
+    pub(crate) async fn batch_remarks(&self, id: &str) -> Result<JobRemarks, ApiProblem> {
         let filter = TaskFilter::first(rc_node_model::routes::BATCH_TASKS_SHOWN_MAX, Status::ALL);
-        let BatchState { wanted, found, .. } = BatchState::of(self, self.resolve_batch(id).await?, filter).await?;
+        let BatchState { wanted, found, .. } =
+            BatchState::of(self.cluster, self.cluster.resolve_batch(id).await?, filter).await?;
         let ended =
             wanted.into_iter().filter(|(index, _)| found.statuses[*index as usize].is_some_and(Status::is_terminal));
-        let read = crate::operations::concurrently::each(ended, |(_, task)| async move {
-            let report = self.node().task(task).await.ok()?;
+        let read = each(ended, |(_, task)| async move {
+            let report = self.cluster.node().task(task).await.ok()?;
             let has_errors = |body: &[u8]| mentions(body, br#""stderr":"#) && !mentions(body, br#""stderr":"""#);
             let success =
                 report.outcome.filter(|it| it.is_ok()).map(|it| has_errors(&it.body) || hides_errors(&it.body));
             Some((report.cause, report.device.zip(success)))
         });
 
-        let names = self.names().await;
+        let names = self.cluster.names().await;
         let mut remarks = JobRemarks::default();
         for (cause, success) in read.await.into_iter().flatten() {
             let success = success.map(|(device, has_errors)| (names.name(device), has_errors));
@@ -236,29 +210,4 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         Ok(remarks)
     }
-
-    /// The tasks of a job in the order of their submission. Only the tasks of a batch have a known status.
-    pub(super) async fn tasks_of_job(
-        &self,
-        job: BatchId,
-        map: Option<&MapJob>,
-    ) -> Result<Vec<(TaskId, Option<Status>)>, ApiProblem> {
-        let mut tasks = Vec::new();
-        if let Some(node) = self.node().driver_handle()
-            && map.is_some()
-        {
-            tasks.extend(node.aliases().group(&job.to_string()).await.into_iter().map(|task| (task, None)));
-        }
-        if let Some(commands) = commands_of(job, map) {
-            let BatchState { wanted, found, .. } =
-                BatchState::of(self, commands, TaskFilter::first(usize::MAX, Status::ALL)).await?;
-            tasks.extend(wanted.into_iter().map(|(index, task)| (task, found.statuses[index as usize])));
-        }
-        Ok(tasks)
-    }
-}
-
-/// The batch that has the user's tasks of a job.
-fn commands_of(job: BatchId, map: Option<&MapJob>) -> Option<BatchId> {
-    map.map_or(Some(job), |map| map.detached().map(|(batch, _)| batch))
 }

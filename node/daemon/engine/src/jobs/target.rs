@@ -1,7 +1,8 @@
 //! Gives the [resolver](rc_node_model::target) the tasks and the jobs of this node.
 
 use crate::handle::NodeApi;
-use crate::jobs::batch_status;
+use crate::jobs::Job;
+use crate::jobs::JobOperations;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
@@ -18,7 +19,7 @@ impl<N: NodeApi> TargetLookup for NodeLookup<N> {
     }
 
     async fn batch(&mut self, text: &str) -> Result<BatchView, ApiProblem> {
-        batch_status(&self.0, self.0.resolve_batch(text).await?).await
+        Ok(Job::load(&self.0, self.0.resolve_batch(text).await?).await?.view)
     }
 
     fn problem(error: &ApiProblem) -> Option<&ApiProblem> {
@@ -26,10 +27,9 @@ impl<N: NodeApi> TargetLookup for NodeLookup<N> {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// Finds the job or the task that a text means.
-    #[doc(hidden)]
-    pub async fn resolve_target(&self, text: &str) -> Result<TargetView, ApiProblem> {
-        target::resolve(&mut NodeLookup(self.clone()), text, TargetScope::Task).await
+    pub(crate) async fn resolve_target(&self, text: &str) -> Result<TargetView, ApiProblem> {
+        target::resolve(&mut NodeLookup(self.cluster.clone()), text, TargetScope::Task).await
     }
 }

@@ -1,12 +1,24 @@
-//! Sorts the attempts of a job into a lane for each device. Reads a bounded number of records, however large the job is.
+//! Builds the timeline of a job: a lane for each device, with a bar for each attempt.
+//!
+//! The times of an attempt are in its task's record, and reading a record may take a request to another device. A job can
+//! have a million tasks, so the timeline reads a sample. A uniform sample would miss the tasks that a user looks for, such
+//! as the one that failed. So the tasks are first sorted into classes by their status, which the batch knows without the
+//! records. Each class has a sample of its own, and each sampled task has a *weight*: the number of tasks it stands for.
+//!
+//! For example, a batch has 100,000 tasks, of which one failed and one was retried. The timeline reads these two with the
+//! weight 1, and 1,000 of the others with a weight of about 100. The search for the job's bottleneck multiplies times by
+//! weights, so its sums are still about right.
+//!
+//! A lost attempt has no end in its record, and one that still fetches files has no start. Such an attempt is placed after
+//! the last attempt that its device is known to have finished before.
 
 mod slots;
 
-use super::as_map_job;
+use super::Job;
 use super::overview::sample;
 use crate::aliases::REPEATED_GROUP;
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
+use crate::jobs::JobOperations;
 use crate::operations::concurrently::each;
 use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_base::clock;
@@ -23,28 +35,43 @@ use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
 use slots::JobDemands;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most records that are read: of ordinary tasks, of failed or repeated ones, of running ones, and of waiting ones.
-const READ_MAX: [usize; 4] = [1_000, 300, 200, 10];
-
-/// The tasks to read, with their weights. Each class has a sample of its own, so that a rare failure is not missed.
-fn choose(tasks: &[(TaskId, Option<Status>)], notable: &BTreeSet<TaskId>) -> Vec<(TaskId, usize)> {
-    let mut classes: [Vec<TaskId>; 4] = Default::default();
-    for (at, (task, status)) in tasks.iter().enumerate() {
-        let class = match status {
-            _ if notable.contains(task) => 1,
-            // The newest commands of a `map` are the ones that run.
-            None if at + READ_MAX[2] >= tasks.len() => 2,
-            None | Some(Status::Completed) => 0,
-            Some(Status::Failed | Status::Timeout | Status::Retrying) => 1,
-            Some(Status::Pending | Status::Queued) => 3,
-            Some(_) => 2,
-        };
-        classes[class].push(*task);
-    }
-    classes.iter().zip(READ_MAX).flat_map(|(class, count)| sample(class, count)).collect()
+/// A value for each class of tasks.
+#[derive(Default)]
+struct ByClass<T> {
+    completed: T,
+    /// The tasks that have failed or were retried.
+    unusual: T,
+    running: T,
+    waiting: T,
 }
 
-/// `None` for a lease that waits for a slot, or that was given back.
+/// The most records that are read.
+const READ_LIMITS: ByClass<usize> = ByClass { completed: 1_000, unusual: 300, running: 200, waiting: 10 };
+
+/// The tasks to read, with their weights. `unusual` has the tasks whose status does not show that they failed or were retried.
+fn choose(tasks: &[(TaskId, Option<Status>)], unusual: &BTreeSet<TaskId>) -> Vec<(TaskId, usize)> {
+    let mut classes = ByClass::<Vec<TaskId>>::default();
+    for (at, (task, status)) in tasks.iter().enumerate() {
+        let class = match status {
+            _ if unusual.contains(task) => &mut classes.unusual,
+            // The status of a command of `map` is unknown, but the newest commands are the ones that run.
+            None if at + READ_LIMITS.running >= tasks.len() => &mut classes.running,
+            None | Some(Status::Completed) => &mut classes.completed,
+            Some(Status::Failed | Status::Timeout | Status::Retrying) => &mut classes.unusual,
+            Some(Status::Pending | Status::Queued) => &mut classes.waiting,
+            Some(_) => &mut classes.running,
+        };
+        class.push(*task);
+    }
+
+    sample(&classes.completed, READ_LIMITS.completed)
+        .chain(sample(&classes.unusual, READ_LIMITS.unusual))
+        .chain(sample(&classes.running, READ_LIMITS.running))
+        .chain(sample(&classes.waiting, READ_LIMITS.waiting))
+        .collect()
+}
+
+/// The state of an attempt. `None` for a lease that waits for a slot, or that was given back.
 fn state_of(task: &TaskReport, attempt: &AttemptReport) -> Option<TimelineState> {
     let outcome = attempt.outcome.as_str();
     if OpenAttempt::goes_on(outcome) {
@@ -115,26 +142,24 @@ fn lanes_of(tasks: &[(TaskReport, usize)], now_ms: u64) -> BTreeMap<DeviceId, Ti
     lanes
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// The timeline of the job that `id` means.
-    #[doc(hidden)]
-    pub async fn job_timeline(&self, id: &str) -> Result<TimelineView, ApiProblem> {
-        let job = self.resolve_batch(id).await?;
-        let (map, view) = as_map_job(self, job).await?;
-        let listed = map.iter().flat_map(|map| &map.progress.commands);
-        let mut notable: BTreeSet<_> = listed.filter_map(|listed| listed.task_id.as_ref()?.parse().ok()).collect();
-        if let Some(node) = self.node().driver_handle() {
-            notable.extend(node.aliases().group(REPEATED_GROUP).await);
+    pub(crate) async fn job_timeline(&self, id: &str) -> Result<TimelineView, ApiProblem> {
+        let job = Job::load(self.cluster, self.cluster.resolve_batch(id).await?).await?;
+        let view = &job.view;
+        let mut unusual: BTreeSet<_> = job.reported_tasks().collect();
+        if let Some(node) = self.cluster.node().driver_handle() {
+            unusual.extend(node.aliases().group(REPEATED_GROUP).await);
         }
 
-        let chosen = choose(&self.tasks_of_job(job, map.as_ref()).await?, &notable);
+        let chosen = choose(&job.tasks(self.cluster).await?, &unusual);
         let read = |(task, weight)| async move {
-            let report = self.node().task(task).await.ok()?;
+            let report = self.cluster.node().task(task).await.ok()?;
             Some((TaskReport { payload: rc_scheduler::Bytes::default(), ..report }, weight))
         };
         let tasks: Vec<_> = each(chosen.into_iter(), read).await.into_iter().flatten().collect();
-        let peers = self.node().peers().await?;
-        let names = self.names().await;
+        let peers = self.cluster.node().peers().await?;
+        let names = self.cluster.names().await;
 
         let now_ms = clock::now().wall_ms;
         let mut lanes = lanes_of(&tasks, now_ms);
@@ -166,7 +191,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         timeline.lanes.sort_by(|a, b| a.device.cmp(&b.device));
         timeline.limit = timeline.find_limit();
-        if let Some(demands) = JobDemands::of(&tasks, map.and_then(|map| map.progress.jobs)) {
+        if let Some(demands) = JobDemands::of(&tasks, job.parallel_max()) {
             demands.apply(&mut timeline, &peers, &names);
         }
         let open = tasks.iter().map(|(task, _)| task).filter(|task| !task.status.is_terminal());

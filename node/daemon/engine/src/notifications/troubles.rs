@@ -2,13 +2,12 @@
 
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
-use crate::jobs::batch_status;
+use crate::jobs::{FetchLine, Job};
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
-use rc_node_model::api::{BatchHead, BatchView, TroubleKind, TroubleView, is_bad_end};
+use rc_node_model::api::{BatchHead, TroubleKind, TroubleView, is_bad_end};
 use rc_node_model::catalog::ScheduleKind;
 use rc_node_model::log_event::LogEvent;
-use rc_node_model::map_job::summary;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_model::routes::TroublesQuery;
@@ -110,7 +109,7 @@ impl ClusterOperations<NodeHandle> {
             }
         } else if task.status == Status::Completed && notifier.is_recovery(&job, at_ms) {
             if let Some(batch) = job.batch {
-                match batch_status(self, batch).await {
+                match Job::load(self, batch).await.map(|job| job.view) {
                     Ok(view) if view.failed + view.cancelled > 0 => return true,
                     Ok(view) if view.is_over() => {}
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoBatch) => return true,
@@ -118,12 +117,7 @@ impl ClusterOperations<NodeHandle> {
                 }
             }
 
-            let map = match job.id.batch() {
-                Some(id) => self.show_map_job(&id.to_string()).await.ok(),
-                None => None,
-            };
-            let rest =
-                map.and_then(|map| Some(format!("; for its results, run on {}: {}", map.device?, map.attach_line?)));
+            let rest = self.fetch_advice(task).await;
             notifier.end_job(&job.key, &format!("has succeeded{}", rest.unwrap_or_default()));
         }
         true
@@ -132,21 +126,24 @@ impl ClusterOperations<NodeHandle> {
     async fn describe(&self, task: &TaskReport, job: &TaskJob) -> TroubleReport {
         let group = timeout(DETAIL_TIME_MAX, self.job_name(job));
         let output = timeout(DETAIL_TIME_MAX, self.tail(task.id));
-        let (group, output, map) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.map_state(job)));
+        let (group, output, progress) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.job_progress(task)));
         let report = failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await);
-        match map {
+        match progress {
             Ok(Some((command, progress))) => report.field("command", command).field("progress", progress),
             _ => report,
         }
     }
 
-    /// The command line of a `map`, and how far it is, once it has said that.
-    async fn map_state(&self, job: &TaskJob) -> Option<(String, Option<String>)> {
-        let view = batch_status(self, job.id.batch()?).await.ok()?;
-        let state = self.show_map_job(&view.batch_id).await.ok()?;
-        // The report with this failure may still be to come.
-        let view = BatchView { failed: view.failed.max(1), ..view };
-        Some((view.description.clone()?, (state.progress.number > 0).then(|| summary(&view, &state.devices))))
+    /// The end of the message about a success, if the job's results are not written yet.
+    async fn fetch_advice(&self, task: &TaskReport) -> Option<String> {
+        let FetchLine { line, device } = Job::delivering(self, task).await?.fetch_line(self).await?;
+        Some(format!("; for its results, run on {}: {line}", device?))
+    }
+
+    /// The command line of a task's job, and how far the job is, once it has reported that.
+    async fn job_progress(&self, task: &TaskReport) -> Option<(String, Option<String>)> {
+        let job = Job::delivering(self, task).await?;
+        Some((job.view.description.clone()?, job.summary_after_failure(self).await))
     }
 
     /// The name of a schedule, a batch or a flow.

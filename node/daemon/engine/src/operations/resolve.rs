@@ -5,8 +5,8 @@ use super::ClusterOperations;
 use super::task_list::open_statuses;
 use crate::aliases::{AliasMatch, AliasQuery, keep_best};
 use crate::handle::NodeApi;
-use crate::jobs::first_run_of;
 use rc_node_model::catalog::only_stores;
+use rc_node_model::map_job::MapHead;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, TaskId};
@@ -194,7 +194,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         for head in self.tasks_by_name(text, NameOf::Batch).await? {
             let head = self.node().task(head).await?;
             if let Some(position) = head.spec.as_ref().and_then(|spec| spec.batch) {
-                runs.push(BatchRun { batch: position.batch.whole(), first_run: first_run_of(&head) });
+                runs.push(BatchRun { batch: position.batch.whole(), first_run: MapHead::first_run_of(&head) });
             }
         }
 

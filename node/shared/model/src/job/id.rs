@@ -8,7 +8,7 @@ use std::fmt;
 /// The id of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobId {
-    /// A task that is a job by itself.
+    /// A single task.
     Task(TaskId),
     /// A batch, a flow or a `map`. The cluster stores each of them as a batch.
     Batch(BatchId),

@@ -38,35 +38,33 @@ struct WatchedBatch {
     seen: Option<(u16, usize)>,
 }
 
-impl ClusterOperations<NodeHandle> {
-    /// Submits the parts of the large batches that this device stores, until the node stops.
-    pub(crate) async fn run_large_batches(self) {
-        let mut watched = BTreeMap::new();
-        while let Ok(here) = self.node().large_batches().await {
-            let now = Instant::now();
-            watched.retain(|task, _| here.stored.iter().any(|(report, _)| report.id == *task));
-            for (report, turn) in &here.stored {
-                let new = || WatchedBatch { due: now + PAUSE_MIN, pause: PAUSE_MIN, ended: [].into(), seen: None };
-                let batch = watched.entry(report.id).or_insert_with(new);
-                if batch.due > now {
-                    continue;
-                }
-
-                batch.pause = (2 * batch.pause).min(PAUSE_MAX);
-                if let Some(manifest) = LargeBatchManifest::of(report)
-                    && here.is_synced
-                    && let Err(problem) = batch.attend(&self, report.id, &manifest, *turn == 0).await
-                {
-                    tracing::warn!(batch = %manifest.batch, error = %problem.detail, "cannot submit more tasks now");
-                }
-
-                batch.due = Instant::now() + batch.pause.max(TURN * (*turn).min(3) as u32);
+/// Submits the parts of the large batches that this device stores, until the node stops.
+pub(crate) async fn run_large_batches(cluster: ClusterOperations<NodeHandle>) {
+    let mut watched = BTreeMap::new();
+    while let Ok(here) = cluster.node().large_batches().await {
+        let now = Instant::now();
+        watched.retain(|task, _| here.stored.iter().any(|(report, _)| report.id == *task));
+        for (report, turn) in &here.stored {
+            let new = || WatchedBatch { due: now + PAUSE_MIN, pause: PAUSE_MIN, ended: [].into(), seen: None };
+            let batch = watched.entry(report.id).or_insert_with(new);
+            if batch.due > now {
+                continue;
             }
 
-            // Another batch may arrive meanwhile.
-            let due = watched.values().map(|batch| batch.due).fold(now + TURN, Instant::min);
-            tokio::time::sleep_until(due).await;
+            batch.pause = (2 * batch.pause).min(PAUSE_MAX);
+            if let Some(manifest) = LargeBatchManifest::of(report)
+                && here.is_synced
+                && let Err(problem) = batch.attend(&cluster, report.id, &manifest, *turn == 0).await
+            {
+                tracing::warn!(batch = %manifest.batch, error = %problem.detail, "cannot submit more tasks now");
+            }
+
+            batch.due = Instant::now() + batch.pause.max(TURN * (*turn).min(3) as u32);
         }
+
+        // Another batch may arrive meanwhile.
+        let due = watched.values().map(|batch| batch.due).fold(now + TURN, Instant::min);
+        tokio::time::sleep_until(due).await;
     }
 }
 

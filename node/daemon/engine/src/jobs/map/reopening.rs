@@ -2,8 +2,10 @@
 
 use super::MapJob;
 use crate::handle::NodeApi;
+use crate::jobs::JobOperations;
 use crate::jobs::batch::state::is_open;
-use crate::jobs::{done_to, retry_all};
+use crate::jobs::batch::{done_to, retry_all};
+use crate::jobs::single::reopen_task;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchDone, BatchView, is_bad_end};
 use rc_node_model::map_job::MapProgress;
@@ -21,7 +23,7 @@ impl MapJob {
     ) -> Result<BatchDone, ApiProblem> {
         let wanted = view.failed + if with_cancelled { view.cancelled } else { 0 };
         let mut done = done_to(view, Vec::<(usize, Result<Status, ApiProblem>)>::new());
-        let why = match &self.life {
+        let why = match &self.process_task {
             _ if wanted == 0 => return Ok(done),
             _ if self.is_running() => self.why_no_retry().unwrap_or_default(),
             Some(agent) if self.has_agent => {
@@ -60,7 +62,7 @@ impl MapJob {
     async fn hold_again<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>) -> Result<(), ApiProblem> {
         self.progress.number += 1;
         self.progress.is_last = true;
-        cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
+        JobOperations::new(cluster).report_map_job(&self.id.to_string(), self.progress.clone()).await?;
         self.release(cluster).await;
         Ok(())
     }
@@ -78,7 +80,7 @@ impl MapJob {
             let Ok(TaskReport { status, .. }) = cluster.node().task(task).await else { continue };
             // An older node retries a single task without a new report.
             let is_retried = listed.error.is_some() && (is_open(Some(status)) || status == Status::Completed);
-            if is_retried || (is_wanted(status) && cluster.reopen_task(task).await.is_ok()) {
+            if is_retried || (is_wanted(status) && reopen_task(cluster, task).await.is_ok()) {
                 files += listed.files as usize;
                 self.progress.failed =
                     self.progress.failed.saturating_sub(listed.error.take().map_or(0, |_| listed.files));

@@ -3,20 +3,13 @@
 
 use super::{MapJob, count};
 use crate::handle::NodeApi;
+use crate::jobs::JobOperations;
 use crate::jobs::batch::state::{BatchState, TaskFilter};
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchTaskView, BatchView};
-use rc_node_model::catalog::MAP_JOB_KEPT_AS;
-use rc_node_model::map_job::{MapHead, MapProgress};
+use rc_node_model::map_job::MapProgress;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::reports::TaskReport;
 use rc_scheduler::{BatchId, Status};
-
-/// The job that a run of `retry --fresh` belongs to, if this is the head of such a run.
-pub(crate) fn first_run_of(head: &TaskReport) -> Option<BatchId> {
-    head.spec.as_ref().filter(|spec| spec.task_type == MAP_JOB_KEPT_AS)?;
-    serde_json::from_slice::<MapHead>(&head.payload).ok()?.first_run?.parse().ok()
-}
 
 /// Takes up to so many files that have ended without a result out of the counts, the failed ones first.
 fn forget_failures(view: &mut BatchView, mut files: usize) {
@@ -49,7 +42,7 @@ impl MapJob {
     ) -> Result<(), ApiProblem> {
         let number = self.progress.number + 1;
         let progress = MapProgress { number, is_last: true, mended_by: Some(next.to_string()), ..self.progress };
-        cluster.report_map_job(&self.id.to_string(), progress).await.map(drop)
+        JobOperations::new(cluster).report_map_job(&self.id.to_string(), progress).await.map(drop)
     }
 
     /// The run that has taken over the failed files of this one, with the view of its own tasks.
@@ -87,13 +80,13 @@ impl MapJob {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// A batch, and then its runs of `retry --fresh` in their order.
-    pub(crate) async fn runs_of(&self, batch: BatchId) -> Vec<BatchId> {
+    pub(in crate::jobs) async fn runs_of(&self, batch: BatchId) -> Vec<BatchId> {
         let mut runs = vec![batch];
-        let mut run = MapJob::with_batch(self, batch).await.ok().flatten();
+        let mut run = MapJob::with_batch(self.cluster, batch).await.ok().flatten();
         while let Some(earlier) = run {
-            run = earlier.next_run(self, TaskFilter::first(0, &[])).await.map(|(next, _)| next);
+            run = earlier.next_run(self.cluster, TaskFilter::first(0, &[])).await.map(|(next, _)| next);
             runs.extend(run.as_ref().map(|next| next.id));
         }
         runs
@@ -101,7 +94,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// The run that has the open and the failed tasks of the only job that `id` means.
     pub(in crate::jobs) async fn last_run_of(&self, id: &str) -> Result<BatchId, ApiProblem> {
-        let batch = self.resolve_own_batch(id).await?;
+        let batch = self.cluster.resolve_own_batch(id).await?;
         Ok(self.runs_of(batch).await.pop().unwrap_or(batch))
     }
 }

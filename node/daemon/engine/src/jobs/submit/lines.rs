@@ -4,6 +4,7 @@
 use super::accept::accept_batch;
 use super::submission::BatchTaskCounter;
 use crate::handle::NodeApi;
+use crate::jobs::JobOperations;
 use crate::jobs::large::LargeBatchWriter;
 use crate::jobs::large::parts::PART_BYTES;
 use crate::operations::ClusterOperations;
@@ -45,18 +46,17 @@ struct TaskLines<'a> {
     linker: TaskLinker,
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits the batch whose JSON lines arrive in `body`. After an error, the rest of `body` is unread.
-    #[doc(hidden)]
-    pub async fn submit_batch_lines(
+    pub(crate) async fn submit_batch_lines(
         &self,
         body: &mut LineStream,
         options: &SubmitOptions<'_>,
     ) -> Result<BatchAccepted, ApiProblem> {
         let (buffer, linker) = Default::default();
         let mut lines =
-            TaskLines { body, buffer, payload_bytes_max: self.payload_bytes_max(), bytes: 0, tasks: 0, linker };
-        accept_lines(self, &mut lines, options).await
+            TaskLines { body, buffer, payload_bytes_max: self.cluster.payload_bytes_max(), bytes: 0, tasks: 0, linker };
+        accept_lines(self.cluster, &mut lines, options).await
     }
 }
 
