@@ -18,6 +18,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("attempt_frames", attempt_frames),
     ("stats_share", stats_share),
     ("alias_search", alias_search),
+    ("job_search", job_search),
     ("blob_arrival", blob_arrival),
     ("download_stream", download_stream),
     ("store_request", store_request),
@@ -108,6 +109,10 @@ fn stats_share(bytes: &[u8]) {
 
 fn alias_search(bytes: &[u8]) {
     parse_without_waiting(rc_node_engine::aliases::fuzz_decode(&mut &bytes[..]));
+}
+
+fn job_search(bytes: &[u8]) {
+    parse_without_waiting(rc_node_engine::jobs::search::fuzz_decode(&mut &bytes[..]));
 }
 
 fn blob_arrival(bytes: &[u8]) {

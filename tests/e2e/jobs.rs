@@ -8,6 +8,7 @@ pub(crate) mod flows;
 pub(crate) mod job_names;
 pub(crate) mod keys;
 pub(crate) mod large_batches;
+mod listing;
 pub(crate) mod removal;
 pub(crate) mod sweeps;
 pub(crate) mod templates;

@@ -253,6 +253,11 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let found = r#"[{"is_key":true,"submitted_wall_ms":7,"task":"01arz3ndektsv4rrffq69g5fav"}]"#;
             vec![[framed(r#"{"text":"web","of_batch":false}"#), framed(found)].concat()]
         },
+        "job_search" => || {
+            let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
+            let found = r#"[{"submitted_ms":7,"task":"01arz3ndektsv4rrffq69g5fav","batch":null}]"#;
+            vec![[framed(r#"{"ended":true,"limit":16}"#), framed(found)].concat()]
+        },
         "notification_ledger" => || {
             let target =
                 |format| format!(r#""{format}":{{"url":"https://a:b@chat.example/c?chat_id=1","format":"{format}"}}"#);

@@ -4,6 +4,10 @@
 //! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`]. Or it is a [`GroupQuery`], and the answer a list of
 //! ids; older versions close the stream then.
 
+mod job_starts;
+
+pub(crate) use job_starts::{JobStart, JobStarts};
+
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::names::{composed, is_same};
@@ -129,31 +133,35 @@ pub(crate) fn keep_best(matches: &mut Vec<AliasMatch>) {
     matches.truncate(FOUND_MAX);
 }
 
-/// The aliases of the records on this device, each as its hash and the time of the submission.
+/// The index of the records on this device.
 #[derive(Debug, Default)]
-pub(crate) struct AliasIndex(BTreeMap<(TaskId, AliasKind), (u64, u64)>);
+pub(crate) struct AliasIndex {
+    /// Each alias as its hash and the time of the submission.
+    aliases: BTreeMap<(TaskId, AliasKind), (u64, u64)>,
+    pub(crate) job_starts: JobStarts,
+}
 
 impl AliasIndex {
     /// Takes in a fact that this device stores.
     pub(crate) fn note(&mut self, task: TaskId, fact: &Fact) {
         if matches!(fact, Fact::Reopened(_)) || matches!(fact, Fact::Leased(it) if it.attempt > 1 || it.losses > 0) {
-            self.0.insert((task, AliasKind::Repeated), (hash(REPEATED_GROUP), 0));
+            self.aliases.insert((task, AliasKind::Repeated), (hash(REPEATED_GROUP), 0));
         }
 
         let Fact::Submitted(submitted) = fact else { return };
-        // Most tasks have none, which is cheaper to see than to decode. The id of a task with a key has no time.
-        if (task.wall_ms() == 0
-            || mentions(&submitted.spec, b"\"name\"")
-            || JobLabels::may_have_map_id(&submitted.spec))
-            && let Ok(spec) = wire::decode_spec(&submitted.spec)
+        let Ok(spec) = wire::decode_spec(&submitted.spec) else { return };
+        self.job_starts.note(task, &spec, submitted.wall_ms);
+
+        // Most tasks have no alias, which is cheaper to see than to parse. The id of a task with a key has no time.
+        if task.wall_ms() == 0 || mentions(&submitted.spec, b"\"name\"") || JobLabels::may_have_map_id(&submitted.spec)
         {
-            self.0.extend(aliases(&spec).map(|(kind, text)| ((task, kind), (hash(&text), submitted.wall_ms))));
+            self.aliases.extend(aliases(&spec).map(|(kind, text)| ((task, kind), (hash(&text), submitted.wall_ms))));
         }
     }
 
     /// The record of a task was removed from this device.
     pub(crate) fn forget(&mut self, task: TaskId) {
-        self.0.extract_if((task, AliasKind::TaskKey)..=(task, AliasKind::BatchName), |_, _| true).for_each(drop);
+        self.aliases.extract_if((task, AliasKind::TaskKey)..=(task, AliasKind::BatchName), |_, _| true).for_each(drop);
     }
 
     fn answer(&self, request: &AliasRequest) -> serde_json::Value {
@@ -165,14 +173,14 @@ impl AliasIndex {
 
     fn page(&self, query: &GroupQuery) -> Vec<TaskId> {
         let wanted = hash(&query.group);
-        let later = self.0.range((query.after, AliasKind::BatchName)..);
+        let later = self.aliases.range((query.after, AliasKind::BatchName)..);
         let members = later.filter(|((_, kind), (hash, _))| kind.is_group() && *hash == wanted);
         members.map(|((task, _), _)| *task).take(PAGE_TASKS).collect()
     }
 
     fn search(&self, query: &AliasQuery) -> Vec<AliasMatch> {
         let wanted = hash(&query.text);
-        let same = self.0.iter().filter(|(_, (hash, _))| *hash == wanted);
+        let same = self.aliases.iter().filter(|(_, (hash, _))| *hash == wanted);
         let mut matches = same.filter_map(|((task, kind), (_, wall_ms))| query.hit(*task, *kind, *wall_ms)).collect();
         keep_best(&mut matches);
         matches
@@ -209,6 +217,10 @@ impl AliasFinder {
 
     pub(crate) fn index(&self) -> MutexGuard<'_, AliasIndex> {
         locked(&self.index)
+    }
+
+    pub(crate) fn network(&self) -> &dyn PeerNetwork {
+        &*self.network
     }
 
     /// The best matches of each device that is connected, and whether all have answered. Older versions do not.
@@ -262,8 +274,8 @@ mod tests {
         let [one, other] = [1, 2].map(|byte| TaskId([byte; 16]));
         let kinds = [AliasKind::TaskKey, AliasKind::TaskName, AliasKind::BatchKey, AliasKind::BatchName];
         let entries = [one, other].into_iter().flat_map(|task| kinds.map(|kind| ((task, kind), (hash("web"), 0))));
-        let mut index = AliasIndex(entries.collect());
+        let mut index = AliasIndex { aliases: entries.collect(), ..AliasIndex::default() };
         index.forget(one);
-        assert_eq!(Vec::from_iter(index.0.keys().map(|(task, _)| *task)), [other; 4]);
+        assert_eq!(Vec::from_iter(index.aliases.keys().map(|(task, _)| *task)), [other; 4]);
     }
 }

@@ -17,6 +17,7 @@ mod operations;
 mod overview;
 mod released;
 mod removal;
+pub mod search;
 mod single;
 mod submit;
 mod target;

@@ -66,10 +66,12 @@ pub enum StreamKind {
     BlobReaders = 29,
     /// Carries the connection of a member's own client to a replica of a service.
     MemberForward = 32,
+    /// Asks for the newest jobs.
+    Jobs = 33,
 }
 
 impl StreamKind {
-    const ALL: [Self; 24] = [
+    const ALL: [Self; 25] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -94,6 +96,7 @@ impl StreamKind {
         Self::ProgramList,
         Self::BlobReaders,
         Self::MemberForward,
+        Self::Jobs,
     ];
 
     /// The byte on the wire.
@@ -280,7 +283,7 @@ mod tests {
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
              19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs, \
-             28 ProgramList, 29 BlobReaders, 32 MemberForward"
+             28 ProgramList, 29 BlobReaders, 32 MemberForward, 33 Jobs"
         );
     }
 

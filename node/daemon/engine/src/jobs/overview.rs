@@ -1,6 +1,7 @@
 //! Lists what users have started, with one row for each job however many tasks it has, and finds the tasks of a job.
 
 use super::job::FetchLine;
+use super::search::{JobQuery, newest_jobs};
 use super::single::{is_suspended, single_row};
 use super::{BatchState, Job, TaskFilter};
 use crate::handle::NodeApi;
@@ -14,6 +15,7 @@ use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
 use rc_node_model::job::JobId;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{JobRemarks, PastSuspension, Repetition};
+use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::JobListQuery;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{BatchId, Status, TaskId};
@@ -22,11 +24,29 @@ use std::collections::BTreeSet;
 /// Most batches in a list, and most single tasks: of open jobs, and of ended ones.
 const OPEN_MAX: usize = 30;
 const ENDED_MAX: usize = 5;
-/// Most tasks that are asked for: with a device, and others.
-const LEASED_MAX: u32 = 1_000;
+/// Most tasks in a list of the scheduler, and in the list for a page.
+const LISTED_MAX: u32 = 1_000;
 const NEWEST_MAX: u32 = 100;
 /// The tasks of an ended job whose devices stand for all.
 const SAMPLE_MAX: usize = 30;
+
+/// How far a list of jobs searches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SearchDepth {
+    /// Among the newest tasks and batches, for a page that asks again and again.
+    Newest,
+    /// Behind any number of tasks.
+    All,
+}
+
+/// The jobs that a full list of tasks hides.
+#[derive(Default)]
+struct HiddenJobs {
+    singles: Vec<TaskReport>,
+    batches: Vec<BatchId>,
+    /// Whether no further job is hidden, apart from jobs that are too old for the list.
+    is_complete: bool,
+}
 
 /// At most `count` tasks, each with the number of its neighbours that it stands for. The place among those varies, or
 /// devices that take turns would be missed.
@@ -40,13 +60,13 @@ pub(super) fn sample(tasks: &[TaskId], count: usize) -> impl Iterator<Item = (Ta
 impl<N: NodeApi> JobOperations<'_, N> {
     /// The open jobs, or the last ended ones with all maps whose results wait; the newest first.
     pub(crate) async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
-        Ok(self.find_jobs(ended, NEWEST_MAX).await?.jobs)
+        Ok(self.find_jobs(ended, SearchDepth::Newest).await?.jobs)
     }
 
-    /// Both lists. It searches further than a page that asks again and again should.
+    /// The open jobs, and then the last ended ones.
     pub(crate) async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
-        let mut overview = self.find_jobs(false, LEASED_MAX).await?;
-        let ended = self.find_jobs(true, LEASED_MAX).await?;
+        let mut overview = self.find_jobs(false, SearchDepth::All).await?;
+        let ended = self.find_jobs(true, SearchDepth::All).await?;
 
         overview.jobs.retain(|row| ended.jobs.iter().all(|other| other.id != row.id));
         overview.jobs.extend(ended.jobs);
@@ -54,24 +74,56 @@ impl<N: NodeApi> JobOperations<'_, N> {
         Ok(overview)
     }
 
-    /// Finds the open or the `ended` jobs through so many of the newest tasks.
-    async fn find_jobs(&self, ended: bool, tasks_max: u32) -> Result<JobOverview, ApiProblem> {
+    /// Asks the devices for the jobs that a full list of tasks may hide.
+    async fn hidden_jobs(&self, query: JobQuery, depth: SearchDepth) -> Result<HiddenJobs, ApiProblem> {
+        let mut hidden = HiddenJobs::default();
+        if let Some(node) = self.cluster.node().driver_handle()
+            && depth == SearchDepth::All
+        {
+            let found = newest_jobs(node, query).await?;
+            hidden.is_complete = found.is_complete;
+
+            let mut singles = Vec::new();
+            for job in found.jobs {
+                match job {
+                    JobId::Task(task) => singles.push(task),
+                    JobId::Batch(batch) => hidden.batches.push(batch),
+                }
+            }
+            let reports = each(singles.into_iter(), |task| node.task(task)).await.into_iter().flatten();
+            hidden.singles = reports.filter(|task| task.status.is_terminal() == query.ended).collect();
+        }
+
+        // Devices with an older version can only list their batches.
+        hidden.batches.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
+        Ok(hidden)
+    }
+
+    /// Finds the open or the `ended` jobs.
+    async fn find_jobs(&self, ended: bool, depth: SearchDepth) -> Result<JobOverview, ApiProblem> {
         let node = self.cluster.node();
         let names = self.cluster.names().await;
         let ends = Status::ALL.iter().copied().filter(|status| status.is_terminal());
         let (which, most) = if ended { (ends.collect(), ENDED_MAX) } else { (open_statuses(), OPEN_MAX) };
+        let batches_max = most.max(3 * ENDED_MAX);
+
+        let tasks_max = if depth == SearchDepth::All { LISTED_MAX } else { NEWEST_MAX };
         let (mut tasks, _) = node.list(tasks_max, which).await?;
         // A `map` has such a task while it runs, and while its results wait.
         let (maps, _) = node.open_of(MAP_JOB_KEPT_AS.to_owned()).await?;
         let open_maps = BTreeSet::from_iter(maps.iter().filter_map(|task| JobId::of(task).batch()));
 
         // The tasks of one large job would hide all others.
-        let mut is_cut = tasks.len() >= tasks_max as usize;
-        let mut hidden = Vec::new();
-        if is_cut {
-            hidden.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
+        let mut is_cut = false;
+        let mut hidden_batches = Vec::new();
+        if tasks.len() >= tasks_max as usize {
+            // One job more than the list has room for shows that the list is cut.
+            let hidden = self.hidden_jobs(JobQuery { ended, limit: batches_max + 1 }, depth).await?;
+            is_cut = !hidden.is_complete;
+            hidden_batches = hidden.batches;
+            tasks.extend(hidden.singles);
             if !ended {
-                let (leased, _) = node.list(LEASED_MAX, vec![Status::Assigned, Status::Running]).await?;
+                let (leased, _) = node.list(LISTED_MAX, vec![Status::Assigned, Status::Running]).await?;
                 tasks = leased.into_iter().chain(maps).chain(tasks).collect();
             }
         }
@@ -81,9 +133,10 @@ impl<N: NodeApi> JobOperations<'_, N> {
 
         let jobs: Vec<_> = tasks.iter().map(|task| JobId::of(task).batch()).collect();
         let mut seen = BTreeSet::new();
-        let mut batches = Vec::from_iter(jobs.iter().flatten().copied().chain(hidden).filter(|id| seen.insert(*id)));
-        is_cut |= batches.len() > most.max(3 * ENDED_MAX);
-        batches.truncate(most.max(3 * ENDED_MAX));
+        let mut batches =
+            Vec::from_iter(jobs.iter().flatten().copied().chain(hidden_batches).filter(|id| seen.insert(*id)));
+        is_cut |= batches.len() > batches_max;
+        batches.truncate(batches_max);
         if ended {
             batches.extend(&open_maps - &BTreeSet::from_iter(batches.iter().copied()));
         }
