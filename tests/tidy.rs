@@ -5,6 +5,8 @@
 mod ci;
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/jobs.rs"]
+mod jobs;
 #[path = "tidy/rebuilds.rs"]
 mod rebuilds;
 #[path = "tidy/verbs.rs"]
