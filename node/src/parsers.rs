@@ -92,7 +92,7 @@ fn device_order(bytes: &[u8]) {
 }
 
 fn checkup(bytes: &[u8]) {
-    parse_without_waiting(rc_node_engine::health::checkup::fuzz_decode(&mut &bytes[..]));
+    parse_without_waiting(rc_node_engine::devices::checkup::fuzz_decode(&mut &bytes[..]));
 }
 
 fn roster(bytes: &[u8]) {

@@ -4,7 +4,7 @@ use super::support::{config, eventually};
 use axum::body::Bytes;
 use futures_util::stream;
 use rc_node::node::Node;
-use rc_node_engine::operations::SubmitOptions;
+use rc_node_engine::submit::SubmitOptions;
 use rc_node_model::routes::BatchQuery;
 
 /// A few more than fill one part, with payloads of [`PADDING_BYTES`].

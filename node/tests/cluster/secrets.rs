@@ -2,7 +2,8 @@
 
 use crate::support::{config, result, stop, until, wait};
 use rc_node::node::Node;
-use rc_node_engine::operations::{ClusterOperations, SubmitOptions};
+use rc_node_engine::operations::ClusterOperations;
+use rc_node_engine::submit::SubmitOptions;
 use rc_node_model::api::parse_tasks;
 use rc_scheduler::{Bytes, ErrorClass, NewTask, Status};
 use serde_json::json;

@@ -1,10 +1,12 @@
 //! Shows the devices of the cluster, gives them orders, and renames this one.
 
+pub mod checkup;
+
 use crate::handle::NodeApi;
-use crate::health::checkup::{CheckupReport, PeerCheckup};
 use crate::membership::MembershipRegistrar;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
+use checkup::{CheckupReport, PeerCheckup};
 use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_device::name::read_name;
 use rc_node_device::policy::{DeviceOrder, OrderError, OrderSender, PolicyHandle, obey};

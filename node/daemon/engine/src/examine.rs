@@ -103,12 +103,6 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// The node, unless it is an imitation.
-    #[doc(hidden)]
-    pub fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
-    }
-
     /// Takes the programs of the user's shell; `false` if their names are needed.
     #[doc(hidden)]
     pub fn set_shell_programs(&self, programs: rc_node_model::routes::ShellPrograms) -> Result<bool, ApiProblem> {

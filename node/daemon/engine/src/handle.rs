@@ -13,7 +13,7 @@ pub use local_schedules::LocalSchedules;
 pub(crate) use subsystems::NodeSubsystems;
 
 use crate::aliases::AliasFinder;
-use crate::health::checkup::Checkup;
+use crate::devices::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
 use crate::membership::invitations::InvitationIssuer;
 use crate::notifications::NodeNotifier;

@@ -1,13 +1,13 @@
 //! Collects all that needs attention. `rc_node_model::health` judges everything but tasks.
 
 mod causes;
-pub mod checkup;
 mod dismissal;
 mod maps;
 mod tasks;
 
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
+use crate::operations::task_output::output_tail;
 use futures_util::future::join_all;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{InvalidRequest, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
@@ -61,7 +61,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     async fn add_output(&self, trouble: &mut TroubleView) {
         if matches!(trouble.kind, TroubleKind::TaskFailed | TroubleKind::RunFailed | TroubleKind::ServiceFailing)
             && let Some(Ok(task)) = trouble.task_id.as_ref().map(|task| task.parse())
-            && let Ok(tail) = tokio::time::timeout(OUTPUT_TIME_MAX, self.tail(task)).await
+            && let Ok(tail) = tokio::time::timeout(OUTPUT_TIME_MAX, output_tail(self, task)).await
         {
             trouble.output = Some(tail.lines()).filter(|lines| !lines.is_empty());
         }

@@ -7,9 +7,8 @@
 #![forbid(unsafe_code)]
 
 pub mod aliases;
-mod catalog;
 mod checkpoints;
-mod devices;
+pub mod devices;
 pub mod downloads;
 mod examine;
 mod forecast;
@@ -20,11 +19,14 @@ pub mod membership;
 pub mod node;
 mod notifications;
 pub mod operations;
+mod permissions;
 pub mod schedules;
 pub mod secrets;
 mod services;
 pub mod software;
+mod start_error;
 pub mod stats;
 pub mod stores;
+pub mod submit;
 mod volumes;
 mod work_dirs;

@@ -3,29 +3,20 @@
 //! [`Node::start`] is all a program needs to take part in a cluster; the daemon is one such program. Knows neither HTTP
 //! nor the command line.
 
-mod allowed;
 mod boot;
-mod command;
-mod disk_notes;
-mod error;
-mod handler_factory;
-mod hardware;
 mod hooks;
 mod local_device;
 mod multicast;
-mod own_files;
-pub(crate) mod permissions;
 mod preparer;
+mod runners;
 mod start;
 mod streams;
-mod types;
 mod wiring;
-mod worker_handlers;
 
 use crate::handle::NodeHandle;
 pub use crate::operations::ClusterOperations;
-pub use allowed::check_allowed;
-pub use error::NodeError;
+pub use crate::start_error::NodeError;
+pub use crate::start_error::allowed::check_allowed;
 use futures_util::future::BoxFuture;
 use rc_node_base::boxed;
 use rc_node_config::NodeConfig;
@@ -81,7 +72,7 @@ impl Node {
     async fn assemble_and_spawn(mut config: NodeConfig, options: StartOptions) -> Result<Self, NodeError> {
         let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config, options).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
-        let runners = crate::operations::spawn_runners(&handle, std::mem::take(&mut config.forward));
+        let runners = runners::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {
             driver.run().await;
             drop((runners, hooks));

@@ -3,30 +3,26 @@
 //! about HTTP.
 
 pub(crate) mod accept;
+pub(crate) mod catalog;
 pub(crate) mod concurrently;
-pub(crate) mod convert;
 pub(crate) mod earlier_releases;
 pub(crate) mod guests;
-mod hardware;
 mod inline_room;
 pub(crate) mod known_devices;
 pub(crate) mod listed_devices;
-mod private_inputs;
 pub(crate) mod registered;
 mod resolve;
-pub(crate) mod submit;
 pub(crate) mod task_list;
-
-pub use submit::SubmitOptions;
+pub(crate) mod task_output;
 
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::handle::local_schedules::ScheduleSignals;
 use known_devices::DeviceCache;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_store::blobs::StoreLimits;
 use registered::ModuleLookup;
 use std::sync::Arc;
-use tokio::task::JoinSet;
 
 /// The operations that the command line and the HTTP API offer, for any node; cheap to clone.
 #[derive(Clone)]
@@ -59,6 +55,20 @@ impl<N: NodeApi> ClusterOperations<N> {
         &self.0.node
     }
 
+    /// The node, unless it is an imitation.
+    #[doc(hidden)]
+    pub fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
+        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
+    }
+
+    /// Like [`Self::real_node`], for a request about notifications.
+    #[doc(hidden)]
+    pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
+        self.node()
+            .driver_handle()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node sends no notifications"))
+    }
+
     pub(crate) fn schedule_signals(&self) -> &ScheduleSignals {
         &self.0.schedule_signals
     }
@@ -71,30 +81,4 @@ impl<N: NodeApi> ClusterOperations<N> {
             None => StoreLimits::default().payload_bytes_max,
         }
     }
-}
-
-/// Starts the background tasks for schedules, services with their ports, large batches, notifications, secrets,
-/// software and volumes. They run until the result is dropped, and do not keep the node alive.
-pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
-    let cluster = ClusterOperations::new(handle.detached());
-    let mut runners = JoinSet::new();
-
-    runners.spawn(cluster.clone().run_schedules());
-    runners.spawn(cluster.clone().watch_jobs());
-    runners.spawn(cluster.clone().watch_devices());
-    runners.spawn(handle.notifier().clone().deliver(handle.detached()));
-
-    runners.spawn(crate::services::keep_services(cluster.clone()));
-    runners.spawn(crate::services::publish_replicas(handle.detached()));
-    runners.spawn(crate::services::connect_commands(handle.detached()));
-    for rule in ports {
-        runners.spawn(crate::services::keep_port(handle.detached(), rule));
-    }
-
-    runners.spawn(crate::jobs::watch_map_processes(cluster.clone()));
-    runners.spawn(crate::jobs::run_large_batches(cluster));
-    runners.spawn(crate::secrets::run(handle.detached()));
-    runners.spawn(crate::software::run(handle.detached()));
-    runners.spawn(crate::volumes::run(handle.detached()));
-    runners
 }

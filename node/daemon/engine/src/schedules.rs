@@ -8,9 +8,9 @@ mod work;
 
 pub(crate) use work::scheduled_requests;
 
-use crate::catalog::take_entry;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
+use crate::operations::catalog::take_entry;
 use crate::operations::concurrently::each;
 use crate::volumes::revision::ScheduleRevision;
 use log::{ScheduleLog, logs};

@@ -10,7 +10,7 @@ pub(crate) use check::ApprovalError;
 
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
-use crate::software::peers::trust;
+use crate::operations::guests::trust;
 use rc_node_model::capabilities::SECRETS_CAPABILITY;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, SECRET_KEPT_AS};
 use rc_node_model::problem::ApiProblem;

@@ -15,10 +15,10 @@ pub(crate) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
 pub(crate) use stopping::stop_grace;
 
-use crate::catalog::take_entry;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
+use crate::operations::catalog::take_entry;
 use crate::volumes::StandingUser;
 use crate::volumes::revision::ServiceRevision;
 use rc_node_base::clock;
@@ -255,16 +255,6 @@ impl<N: NodeApi> ClusterOperations<N> {
         view.status = ServiceStatus::Stopped;
         view.detail = None;
         Ok(view)
-    }
-
-    /// The approvals of the services with secrets.
-    pub(crate) async fn service_approvals(&self) -> Result<Vec<rc_node_model::secrets::TaskApproval>, ApiProblem> {
-        let mut approvals = Vec::new();
-        for entry in self.catalog().versions::<ServiceKind>().await? {
-            let spec = self.catalog().payload(&entry).await.ok().and_then(|template| template.spec());
-            approvals.extend(spec.as_ref().and_then(rc_node_model::secrets::TaskApproval::of));
-        }
-        Ok(approvals)
     }
 }
 

@@ -7,9 +7,9 @@ pub(crate) mod revision;
 pub(crate) use operations::StandingUser;
 
 use crate::handle::NodeHandle;
+use crate::operations::guests::trust;
 use crate::services::driver::ServiceIndex;
 use crate::services::driver::records;
-use crate::software::peers::trust;
 use async_trait::async_trait;
 use rc_node_driver::hooks::TaskObserver;
 use rc_node_driver::report::record_of;

@@ -5,9 +5,11 @@ use std::borrow::Cow;
 
 /// Each crate that logs, with the module of `rc_node` in which its modules appear. The first match counts. A feature has
 /// one name for its crate and its directory in the engine.
-const CRATES: [(&str, &str); 24] = [
+const CRATES: [(&str, &str); 26] = [
     ("rc_node_engine::membership::invitations", "rc_node::node::invitations"),
     ("rc_node_engine::membership", "rc_node::node::membership"),
+    ("rc_node_engine::permissions", "rc_node::node"),
+    ("rc_node_engine::devices::checkup", "rc_node::health::checkup"),
     ("rc_node_driver::network::own_membership", "rc_node::node::membership::driver"),
     ("rc_node_base", "rc_node"),
     ("rc_node_checkpoint", "rc_node::checkpoints"),

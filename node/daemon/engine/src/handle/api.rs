@@ -1,8 +1,8 @@
 //! The functions of a node that the API needs. Implemented by the driver's handle, and by fakes in tests.
 
+use crate::devices::checkup::Checkup;
 use crate::handle::LocalSchedules;
 use crate::handle::NodeHandle;
-use crate::health::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
 use crate::membership::invitations::InvitationIssuer;
 use rc_node_device::name::DeviceName;

@@ -1,8 +1,8 @@
 //! The subsystems of a node that work beside its driver. Handles and the streams of other devices share them.
 
 use crate::aliases::AliasFinder;
+use crate::devices::checkup::Checkup;
 use crate::downloads::UrlDownloader;
-use crate::health::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
 use crate::membership::invitations::InvitationIssuer;
 use crate::notifications::NodeNotifier;
@@ -40,5 +40,5 @@ pub(crate) struct NodeSubsystems {
     pub(crate) checkup: Checkup,
     pub(crate) name: DeviceName,
     pub(crate) log_dir: Arc<Path>,
-    pub(crate) permissions: Arc<crate::node::permissions::LivePermissions>,
+    pub(crate) permissions: Arc<crate::permissions::LivePermissions>,
 }

@@ -6,7 +6,7 @@ use crate::handle::NodeApi;
 use crate::jobs::JobOperations;
 use crate::operations::concurrently::each;
 use crate::operations::known_devices::KnownDevices;
-use crate::operations::submit::SubmitOptions;
+use crate::submit::SubmitOptions;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{
     BatchAccepted, BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, InvalidRequest, TaskView, extra_name,

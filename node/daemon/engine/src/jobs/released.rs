@@ -2,7 +2,8 @@
 
 use crate::handle::NodeApi;
 use crate::jobs::{JobOperations, LineStream};
-use crate::operations::{ClusterOperations, SubmitOptions};
+use crate::operations::ClusterOperations;
+use crate::submit::SubmitOptions;
 use rc_node_model::api::{
     BatchAccepted, BatchDone, BatchRequest, BatchView, FlowView, JobOverview, JobView, TimelineView,
 };

@@ -8,7 +8,7 @@ pub(super) mod unfit;
 
 use super::JobOperations;
 use crate::handle::NodeApi;
-use crate::operations::submit::SubmitOptions;
+use crate::submit::SubmitOptions;
 use accept::accept_batch;
 use rc_node_model::api::{BatchAccepted, BatchHead, BatchRequest, InvalidRequest};
 use rc_node_model::problem::ApiProblem;

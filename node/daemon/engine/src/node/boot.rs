@@ -1,8 +1,8 @@
 //! Reads the node's state from disk at the start, and records the start before anything is sent.
 
-use super::error::NodeError;
 use crate::aliases::AliasIndex;
 use crate::notifications::driver::ALERT_CELL;
+use crate::start_error::NodeError;
 use rc_node_base::clock;
 use rc_node_device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
 use rc_node_driver::disk::device_records::DEVICE_CELL;

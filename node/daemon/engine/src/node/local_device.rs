@@ -1,13 +1,11 @@
 //! Prepares this device for work when the node starts: measures it, and creates its sandbox, task types and policy.
 
 use super::StartOptions;
-use super::command;
-use super::error::NodeError;
-use super::handler_factory::{GrantedHandlers, HandlerFactory, HandlerHubs, HandlerParts};
-use super::permissions::LivePermissions;
-use super::types::{self};
 use super::wiring;
 use crate::handle::NodeSubsystems;
+use crate::permissions::handler_factory::{GrantedHandlers, HandlerFactory, HandlerHubs, HandlerParts};
+use crate::permissions::{LivePermissions, command, types};
+use crate::start_error::NodeError;
 use crate::work_dirs::WorkDirCleaner;
 use rc_node_base::locks::unpoisoned;
 use rc_node_base::{boxed, clock};

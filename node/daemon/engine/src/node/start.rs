@@ -2,16 +2,15 @@
 
 use super::StartOptions;
 use super::boot::{self, RestoredNode};
-use super::error::NodeError;
 use super::local_device::LocalDevice;
 use super::preparer::NodePreparer;
 use super::{multicast, streams, wiring};
 use crate::aliases::AliasFinder;
+use crate::devices::checkup::Checkup;
 use crate::downloads::UrlDownloader;
 use crate::examine::CommandAccess;
 use crate::handle::NodeHandle;
 use crate::handle::NodeSubsystems;
-use crate::health::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
 use crate::membership::invitations::InvitationIssuer;
 use crate::membership::revoked_work::RevokedWork;
@@ -21,6 +20,7 @@ use crate::operations::earlier_releases::is_before_0_3;
 use crate::secrets::SecretDistributor;
 use crate::services::stop_grace;
 use crate::software::SoftwareProvisioner;
+use crate::start_error::NodeError;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use rc_node_base::boxed;

@@ -39,7 +39,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
     let device = device_id(&peer);
     let kind = StreamKind::from_byte(first);
     let stream = holding(stream, client.hold(&peer).filter(|_| kind != Some(StreamKind::Blobs)));
-    let is_guest = || !crate::software::peers::trust(&node)(device);
+    let is_guest = || !crate::operations::guests::trust(&node)(device);
 
     match kind {
         Some(StreamKind::LiveOutput) => subsystems.live.serve_stream(device, Box::new(stream)),

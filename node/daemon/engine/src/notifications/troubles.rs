@@ -4,44 +4,20 @@ use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::jobs::{FetchLine, Job};
 use crate::operations::ClusterOperations;
+use crate::operations::task_output::output_tail;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchHead, TroubleKind, TroubleView, is_bad_end};
 use rc_node_model::catalog::ScheduleKind;
-use rc_node_model::log_event::LogEvent;
-use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::problem::ErrorCode;
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_model::routes::TroublesQuery;
-use rc_node_notify::{OfflineWatch, OutputTail, StoreWatch, TaskEnd, TaskJob, TroubleReport, failure_report};
-use rc_scheduler::{MonoTime, Status, TaskId};
+use rc_node_notify::{OfflineWatch, StoreWatch, TaskEnd, TaskJob, TroubleReport, failure_report};
+use rc_scheduler::{MonoTime, Status};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Time for finding the output of a task, and for the name of its job. A message goes out without them.
 const DETAIL_TIME_MAX: Duration = Duration::from_secs(10);
-
-impl<N: NodeApi> ClusterOperations<N> {
-    /// The node's driver, unless it is an imitation.
-    #[doc(hidden)]
-    pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node()
-            .driver_handle()
-            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node sends no notifications"))
-    }
-
-    /// The end of the output of the last attempt.
-    pub(crate) async fn tail(&self, task: TaskId) -> OutputTail {
-        let mut tail = OutputTail::default();
-        let Ok(mut events) = self.node().logs(task, false).await else { return tail };
-        while let Some(event) = events.recv().await {
-            match event {
-                LogEvent::Attempt { .. } => tail = OutputTail::default(),
-                LogEvent::Output { bytes, .. } => tail.push(&bytes),
-                _ => {}
-            }
-        }
-        tail
-    }
-}
 
 impl ClusterOperations<NodeHandle> {
     /// Looks at the devices and the store whenever the node is awake, while there is a target.
@@ -125,7 +101,7 @@ impl ClusterOperations<NodeHandle> {
 
     async fn describe(&self, task: &TaskReport, job: &TaskJob) -> TroubleReport {
         let group = timeout(DETAIL_TIME_MAX, self.job_name(job));
-        let output = timeout(DETAIL_TIME_MAX, self.tail(task.id));
+        let output = timeout(DETAIL_TIME_MAX, output_tail(self, task.id));
         let (group, output, progress) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.job_progress(task)));
         let report = failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await);
         match progress {

@@ -3,7 +3,6 @@
 use super::ClusterOperations;
 use super::known_devices::KnownDevices;
 use crate::handle::NodeApi;
-use crate::membership::MembershipRegistrar;
 use rc_node_model::api::{AcceptedView, DeviceNames, PlacementView};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::problem::ApiProblem;
@@ -62,7 +61,7 @@ pub(crate) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks
     }
 
     let peers_up = cluster.node().status().await.ok()?.peers_up;
-    let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+    let roles = cluster.node().registrar().map(|registrar| registrar.roles()).unwrap_or_default();
     // Only a certified cluster has roles. In any other, the map is empty, and every device stores tasks.
     if roles.values().all(|(role, _)| stores_tasks(role)) {
         return Some(peers_up);

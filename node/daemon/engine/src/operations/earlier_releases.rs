@@ -74,7 +74,7 @@ impl OldMembers {
 /// capability that only 0.3.0 and later have.
 ///
 /// `meaning` is set for the run of a schedule, and names the release whose rules the run follows.
-pub(super) async fn require_same_meaning<N: NodeApi>(
+pub(crate) async fn require_same_meaning<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: &mut [NewTask],
     meaning: Option<NodeRelease>,
@@ -219,7 +219,7 @@ async fn is_found_before<N: NodeApi>(cluster: &ClusterOperations<N>, id: Option<
 
 /// Chooses the form of each task that is not part of a batch. `without_timeout` tells for each task whether its request
 /// left the timeout to the default.
-pub(super) async fn choose_forms<N: NodeApi>(
+pub(crate) async fn choose_forms<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: Vec<NewTask>,
     mut without_timeout: Vec<bool>,

@@ -7,7 +7,6 @@
 use super::ClusterOperations;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
-use crate::software::peers::trust;
 use rc_node_driver::tasks::guests::is_open_to_guest;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, SNAPSHOT_CAPABILITY};
@@ -39,6 +38,13 @@ impl<N: NodeApi> ClusterOperations<N> {
         let is_trusted = trust(node);
         Ok(if is_trusted(author) { None } else { Some(author) })
     }
+}
+
+/// Returns a test for trusted devices. Only they may supply software, for example, because locks and packs decide what the
+/// tasks of others run.
+pub(crate) fn trust(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
+    let is_guest = node.registrar().guest_test();
+    move |device| is_guest.as_ref().is_none_or(|is_guest| !is_guest(device))
 }
 
 /// Checks the tasks of a guest's schedule or large batch. Refuses them if they use a cache, a volume or a snapshot, or run

@@ -19,10 +19,10 @@ const NAMES_SHOWN_MAX: usize = 8;
 const NAMES_TTL: Duration = Duration::from_secs(2);
 
 /// The cache of [`ClusterOperations::names`].
-pub(super) type DeviceCache = Mutex<CachedDevices>;
+pub(crate) type DeviceCache = Mutex<CachedDevices>;
 
 #[derive(Default)]
-pub(super) struct CachedDevices {
+pub(crate) struct CachedDevices {
     /// `None` if the devices have to be read again.
     read_at: Option<Instant>,
     devices: KnownDevices,

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 type RegisteredModules = Arc<CatalogEntries<ModuleKind>>;
 
 /// The last lookup of the registered modules, if there was one.
-pub(super) type ModuleLookup = Mutex<Option<FinishedLookup>>;
+pub(crate) type ModuleLookup = Mutex<Option<FinishedLookup>>;
 
-pub(super) struct FinishedLookup {
+pub(crate) struct FinishedLookup {
     started_at: Instant,
     modules: RegisteredModules,
 }

@@ -3,9 +3,9 @@
 use crate::handle::NodeApi;
 use crate::jobs::accept_batch;
 use crate::operations::ClusterOperations;
-use crate::operations::convert::convert;
 use crate::operations::guests::refuse_caches;
-use crate::operations::submit::SubmitOptions;
+use crate::submit::SubmitOptions;
+use crate::submit::convert::convert;
 use rc_node_base::clock;
 use rc_node_guess::shell::values::ValueSource;
 use rc_node_model::api::{

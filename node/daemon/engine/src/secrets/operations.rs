@@ -3,9 +3,9 @@
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
+use crate::operations::guests::trust;
 use crate::operations::known_devices::KnownDevices;
 use crate::secrets::{self, KnownSecrets, SECRETS_MAX, SecretCall, SecretKind};
-use crate::software::peers::trust;
 use futures_util::future::join_all;
 use rc_node_base::calendar::timestamp;
 use rc_node_base::clock;
@@ -15,6 +15,7 @@ use rc_node_model::catalog::{CatalogKind, NewEntry, ScheduleKind};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::secrets::{SECRET_PREFIX, ScheduleApprovals, TaskApproval, approve, check_name};
+use rc_node_model::serve::ServiceKind;
 use rc_node_secrets::{AudienceStamps, DeviceFacts, DeviceKey, NewVersion, SecretAudience, SecretHead, SecretVersion};
 use rc_scheduler::catalog::REMOVALS_MAX;
 use rc_scheduler::{DeviceId, NewTask, PAYLOAD_BYTES_MAX, Role};
@@ -260,8 +261,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         let is_approved = |it: &TaskApproval| {
             it.proofs.get(self.name).is_some_and(|proof| is_trusted && vault.approves(self.name, &it.digest, proof))
         };
-        uses.digests
-            .extend(self.cluster.service_approvals().await?.into_iter().filter(is_approved).map(|it| it.digest));
+        uses.digests.extend(service_approvals(self.cluster).await?.into_iter().filter(is_approved).map(|it| it.digest));
         Ok(uses)
     }
 }
@@ -412,4 +412,14 @@ impl<N: NodeApi> ClusterOperations<N> {
             change.store(SecretEdit::Replace, SecretAudience::default(), &[]).await?.stopped_schedules;
         Ok(view)
     }
+}
+
+/// The approvals of the services with secrets.
+async fn service_approvals<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TaskApproval>, ApiProblem> {
+    let mut approvals = Vec::new();
+    for entry in cluster.catalog().versions::<ServiceKind>().await? {
+        let spec = cluster.catalog().payload(&entry).await.ok().and_then(|template| template.spec());
+        approvals.extend(spec.as_ref().and_then(TaskApproval::of));
+    }
+    Ok(approvals)
 }

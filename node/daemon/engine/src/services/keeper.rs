@@ -5,6 +5,7 @@ use super::driver::{KeptService, KeptServices};
 use super::publish::ServicePublisher;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
+use crate::operations::task_output::output_tail;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;
 use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
@@ -243,7 +244,7 @@ impl ServiceKeeper {
             && let Ok(report) = cluster.node().task(failure.attempt.0).await
         {
             let device = cluster.names().await.name(failure.device);
-            let output = timeout(STEP_TIME_MAX, cluster.tail(report.id)).await.unwrap_or_default();
+            let output = timeout(STEP_TIME_MAX, output_tail(cluster, report.id)).await.unwrap_or_default();
             let trouble = trouble(format!("the service {name} fails on {device}"), &failure.error);
             notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", report.id.to_string()));
         }

@@ -2,8 +2,8 @@
 
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
-use crate::operations::convert::convert;
 use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};
+use crate::submit::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::capabilities::{IMAGE_SERVICES_CAPABILITY, STOP_TIMEOUT_CAPABILITY};
 use rc_node_model::command_payload::CommandPayload;

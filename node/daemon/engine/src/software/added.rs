@@ -4,6 +4,7 @@
 use super::operations::{add_notice, stored_spec};
 use super::peers::{self, SoftwarePeer};
 use crate::handle::NodeHandle;
+use crate::operations::guests::trust;
 use rc_node_base::text::mentions;
 use rc_node_driver::handle::restart_drain::is_restart;
 use rc_node_driver::report::record_of;
@@ -80,7 +81,7 @@ impl SoftwareAddition {
         }
 
         let members = peers::members(node).await?;
-        let is_trusted = peers::trust(node);
+        let is_trusted = trust(node);
         let may_get_files = |id| is_trusted(id) || !self.is_optional() && spec.requirements.only_devices.contains(&id);
         let can_install = |device: &&CandidateDevice| {
             (device.knows_packages || self.software.further().is_empty())

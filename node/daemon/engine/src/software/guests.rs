@@ -2,9 +2,9 @@
 //! device gets it only for a task that names the device. The store decides by the ties of the file's blob.
 
 use super::locks::RequestedLock;
-use super::peers;
 use super::wire::{FailureKind, LockRef, SoftwareFailure};
 use crate::handle::NodeHandle;
+use crate::operations::guests::trust;
 use rc_node_driver::attempts::attempt_settings::guest_of;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::software_request::SoftwareRequest;
@@ -53,7 +53,7 @@ pub(super) async fn check_installer(
 
 /// Lends the programs of a lock to a guest that is about to install it, if an open task allows that.
 pub(super) async fn lend_programs(node: &NodeHandle, runner: DeviceId, lock: LockRef) {
-    if peers::trust(node)(runner) {
+    if trust(node)(runner) {
         return;
     }
 

@@ -9,6 +9,7 @@ use super::peers;
 use super::wire::{LockRef, SoftwareFailure};
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
+use crate::operations::guests::trust;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, LockKind, LockRecord, NewEntry};
@@ -126,7 +127,7 @@ pub(crate) struct LockCatalog {
 impl LockCatalog {
     pub(crate) async fn list(node: &NodeHandle) -> Result<Self, ApiProblem> {
         let (reports, silent) = node.open_of(LockKind::TASK_TYPE.to_owned()).await?;
-        let is_trusted = peers::trust(node);
+        let is_trusted = trust(node);
         let reports = reports.iter().filter(|report| report.acceptor.is_some_and(&is_trusted));
         let stored = reports.filter_map(CatalogEntry::<LockKind>::of).filter_map(|entry| {
             let blob = entry.blobs.first()?.hash;
@@ -287,7 +288,7 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
 pub(super) async fn beside_packs(node: &NodeHandle) -> Vec<LockRef> {
     let members = peers::members(node).await.unwrap_or_default();
     let devices = peers::survey(node, &members).await;
-    let is_trusted = peers::trust(node);
+    let is_trusted = trust(node);
     let trusted = devices.into_iter().filter_map(|(peer, status)| status.filter(|_| is_trusted(peer.id)));
     trusted.flat_map(|status| status.packs).map(|(_, lock)| lock).collect()
 }

@@ -11,6 +11,7 @@ use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
+use crate::operations::guests::trust;
 use rc_node_base::text::mentions;
 use rc_node_model::api::{InvalidRequest, SoftwareUpdated, SoftwareView};
 use rc_node_model::capabilities::PROJECTS_CAPABILITY;
@@ -133,7 +134,7 @@ pub(crate) async fn require_software<N: NodeApi>(
     for (group, LockGroup { request, tasks: places, .. }) in groups {
         let capability = request.needs_capability().then(|| PROJECTS_CAPABILITY.to_owned());
         // A member may have the same program. The guest must then be able to show that it has the file, too.
-        if !peers::trust(node)(node.software().me()) {
+        if !trust(node)(node.software().me()) {
             super::attachments::publish(node, &request).await?;
         }
 
@@ -300,7 +301,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn remove_software(&self, text: &str) -> Result<SoftwareView, ApiProblem> {
         let node = self.software_node()?;
-        if !peers::trust(node)(node.software().me()) {
+        if !trust(node)(node.software().me()) {
             let problem = ApiProblem::new(ErrorCode::MayNotSubmit, "only members and workers may remove software");
             return Err(ApiProblem { title: "no software was removed".into(), ..problem }.hint("use another device"));
         }

@@ -77,13 +77,6 @@ pub(super) async fn own(node: &NodeHandle) -> Result<SoftwarePeer, DriverError> 
     members(node).await?.into_iter().next().ok_or(DriverError::Stopping)
 }
 
-/// Whether a device may supply software. Locks and packs decide what the tasks of others run, so in a certified cluster
-/// they count only from devices that may store those tasks.
-pub(crate) fn trust(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
-    let is_guest = node.registrar().guest_test();
-    move |device| is_guest.as_ref().is_none_or(|is_guest| !is_guest(device))
-}
-
 /// Whether a device may submit tasks, and so ask for versions to be chosen.
 pub(crate) fn may_submit(node: &NodeHandle, device: DeviceId) -> bool {
     !matches!(node.registrar().roles().get(&device), Some((None | Some(MembershipRole::WorkerOnly), _)))

@@ -8,6 +8,7 @@ use super::wire::{
 };
 use super::{LocalSoftware, guests, peers};
 use crate::handle::NodeHandle;
+use crate::operations::guests::trust;
 use futures_util::future::BoxFuture;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;
@@ -34,7 +35,7 @@ pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn Peer
 pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> BoxFuture<'static, CallOutcome> {
     Box::pin(async move {
         let software = node.software();
-        let is_trusted = peers::trust(&node)(from);
+        let is_trusted = trust(&node)(from);
         match call {
             SoftwareCall::Status => Ok(SoftwareAnswer::Status(Box::new(status(&node).await?))),
             SoftwareCall::Extend { id, platform } => {

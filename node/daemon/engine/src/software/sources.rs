@@ -4,6 +4,7 @@
 use super::peers::{self, SoftwarePeer};
 use super::wire::{CallOutcome, DeviceSoftware, FailureKind, SoftwareCall, SoftwareFailure};
 use crate::handle::NodeHandle;
+use crate::operations::guests::trust;
 use rc_scheduler::DeviceId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ pub(crate) async fn ask_sources(
     loop {
         let members = peers::members(node).await?;
         let mut devices = peers::survey(node, &members).await;
-        let is_trusted = peers::trust(node);
+        let is_trusted = trust(node);
         devices.retain(|(peer, _)| is_trusted(peer.id) && failures.get(&peer.id).is_none_or(is_lost));
         devices.sort_by_cached_key(|(peer, status)| {
             // The user's own sources of apt have the packages and versions that the user knows.

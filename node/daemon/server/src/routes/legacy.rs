@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use rc_node_engine::handle::NodeApi;
-use rc_node_engine::operations::SubmitOptions;
+use rc_node_engine::submit::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, TaskRequests, parse_json, parse_tasks};
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, required};
 use rc_node_model::problem::ApiProblem;

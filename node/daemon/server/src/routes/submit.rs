@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
 use rc_node_base::blocking::compute;
 use rc_node_engine::handle::NodeApi;
-use rc_node_engine::operations::SubmitOptions;
+use rc_node_engine::submit::SubmitOptions;
 use rc_node_model::api::{TaskRequests, parse_tasks};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, SubmitQuery, UnreportedTask};

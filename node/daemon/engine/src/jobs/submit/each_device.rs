@@ -2,8 +2,8 @@
 
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
-use crate::operations::convert::convert;
 use crate::software::added::{SoftwareAddition, as_typed};
+use crate::submit::convert::convert;
 use rc_node_base::clock;
 use rc_node_driver::handle::restart_drain::is_restart;
 use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};

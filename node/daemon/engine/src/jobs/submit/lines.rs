@@ -8,7 +8,7 @@ use crate::jobs::JobOperations;
 use crate::jobs::large::LargeBatchWriter;
 use crate::jobs::large::parts::PART_BYTES;
 use crate::operations::ClusterOperations;
-use crate::operations::submit::SubmitOptions;
+use crate::submit::SubmitOptions;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use rc_node_base::blocking::compute;

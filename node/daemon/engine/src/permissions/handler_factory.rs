@@ -3,9 +3,10 @@
 
 use super::types::{self, OfferedTypes};
 use super::worker_handlers::WorkerHandlers;
-use super::{NodeError, command, disk_notes, hardware, own_files};
+use super::{command, disk_notes, hardware, own_files};
 use crate::downloads::DownloadPermit;
 use crate::software::LocalEnvironments;
+use crate::start_error::NodeError;
 use rc_node_checkpoint::CheckpointRepository;
 use rc_node_config::NodeConfig;
 use rc_node_device::name::DeviceName;

@@ -1,10 +1,12 @@
 //! Converts requests into tasks for the scheduler, with everything that they name looked up in the cluster.
 
-use super::ClusterOperations;
-use super::concurrently::each;
-use super::known_devices::KnownDevices;
-use super::registered;
+use super::connections::check_connections;
 use crate::handle::NodeApi;
+use crate::operations::ClusterOperations;
+use crate::operations::concurrently::each;
+use crate::operations::earlier_releases::require_same_meaning;
+use crate::operations::known_devices::KnownDevices;
+use crate::operations::registered;
 use crate::secrets::operations::require_secrets;
 use crate::software::operations::{ChosenLocks, require_software};
 use rc_node_base::blocking::compute;
@@ -50,12 +52,12 @@ pub(crate) async fn convert_part<N: NodeApi>(
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || into_tasks(requests, &names, at))?;
 
-    super::earlier_releases::require_same_meaning(cluster, &mut tasks, meaning).await;
+    require_same_meaning(cluster, &mut tasks, meaning).await;
     super::hardware::require_access(cluster, &mut tasks).await;
     super::hardware::require_shell(cluster, &mut tasks).await;
     check_dependencies_exist(cluster, &tasks, at).await?;
     cluster.check_volumes(&tasks, at).await?;
-    cluster.check_connections(&tasks, at).await?;
+    check_connections(cluster, &tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
     add_programs_version(cluster, &mut tasks);
     // Secrets come last, because an approval covers all that the steps above have added.

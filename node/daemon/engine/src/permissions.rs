@@ -1,8 +1,16 @@
-//! Changes the owner's permissions, and the task types of the owner's workers, while the node runs. Does not store them:
-//! the command line writes the configuration.
+//! Turns the owner's permissions into task handlers, when the node starts and after each change. Also changes the task
+//! types of the owner's workers. Does not store permissions: the command line writes the configuration.
 
-use super::handler_factory::{GrantedHandlers, HandlerFactory};
+pub(crate) mod command;
+mod disk_notes;
+pub(crate) mod handler_factory;
+mod hardware;
+mod own_files;
+pub(crate) mod types;
+mod worker_handlers;
+
 use crate::handle::NodeHandle;
+use handler_factory::{GrantedHandlers, HandlerFactory};
 use rc_node_base::boxed;
 use rc_node_config::NodeConfig;
 use rc_node_driver::capacity::watch::GrantChange;

@@ -1,10 +1,10 @@
 //! Stores the content of private commands as blobs before they become tasks, because guests can read every payload.
 //! Only a certified cluster can have guests.
 
-use super::ClusterOperations;
 use super::convert::convert;
-use super::earlier_releases::exist;
 use crate::handle::NodeApi;
+use crate::operations::ClusterOperations;
+use crate::operations::earlier_releases::exist;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest, TaskRequests, parse_tasks};
 use rc_node_model::privacy::{PrivateInputs, remove_private_names};

@@ -1,10 +1,16 @@
-//! Submits or plans tasks that are not a batch, all or none.
+//! Turns requests into tasks, with the software, secrets and volumes that they name. Submits or plans tasks that are not a
+//! batch, all or none.
 
-use super::ClusterOperations;
-use super::accept::accept;
-use super::convert::convert;
-use super::earlier_releases::{choose_forms, without_timeout};
+pub(crate) mod connections;
+pub(crate) mod convert;
+mod hardware;
+mod private_inputs;
+
 use crate::handle::NodeApi;
+use crate::operations::ClusterOperations;
+use crate::operations::accept::accept;
+use crate::operations::earlier_releases::{choose_forms, without_timeout};
+use convert::convert;
 use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::trace::TraceContext;

@@ -1,8 +1,8 @@
 //! Keeps commands that ask for a GPU or a sensor away from devices whose sandbox would hide it, and lines for a
 //! POSIX shell away from Windows.
 
-use super::ClusterOperations;
 use crate::handle::NodeApi;
+use crate::operations::ClusterOperations;
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, needs_shell};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::GPU_PERMISSION;

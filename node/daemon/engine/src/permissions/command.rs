@@ -1,8 +1,8 @@
 //! Prepares the task type `command`: the sandbox for programs, a directory for their files, and the permissions that
 //! the owner grants.
 
-use super::error::NodeError;
 use crate::software::LocalEnvironments;
+use crate::start_error::NodeError;
 use async_trait::async_trait;
 use rc_node_config::NodeConfig;
 use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};

@@ -1,9 +1,9 @@
 //! Determines the task types that a node offers, from its handlers and the owner's settings, and the permissions that
 //! go with them.
 
-use super::allowed;
-use super::error::NodeError;
 use super::handler_factory::{HandlerHubs, HandlerParts};
+use crate::start_error::NodeError;
+use crate::start_error::allowed;
 use rc_node_base::locks::unpoisoned;
 use rc_node_config::NodeConfig;
 use rc_node_handler::{TaskHandler, TaskPermission};
@@ -127,7 +127,7 @@ pub(crate) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::allowed::like;
+    use crate::start_error::allowed::like;
 
     #[test]
     fn an_unknown_word_after_allow_is_answered_with_the_known_ones() {

@@ -1,5 +1,7 @@
 //! Why a node does not start.
 
+pub(crate) mod allowed;
+
 use rc_node_device::identity::IdentityError;
 use rc_node_device::policy::StoreError;
 use rc_node_runner::handlers::RegistryError;
@@ -53,7 +55,7 @@ pub enum NodeError {
     #[error(transparent)]
     Handlers(#[from] RegistryError),
     /// The owner allows an unknown task type or permission.
-    #[error("--allow {word}: this device has no such task type or permission; {}", super::allowed::like(.word))]
+    #[error("--allow {word}: this device has no such task type or permission; {}", allowed::like(.word))]
     UnknownType {
         /// The unknown name.
         word: String,
