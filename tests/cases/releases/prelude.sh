@@ -58,6 +58,15 @@ own_node() {
     until api /v1/peers >/dev/null; do kill -0 $node && sleep 0.2 || exit; done
 }
 
+# with_disk LINE: runs a line beside its own node, which grants a disk that is mounted at $disk. Needs root.
+with_disk() {
+    export -f own_node api
+    mkdir usb
+    # shellcheck disable=SC2016
+    disk=$PWD/usb unshare --mount bash -c 'mount -t tmpfs none "$disk"; echo one >"$disk/a"
+        own_node --allow read_files,serve --allowed-path "$disk"; eval "$0"' "$1"
+}
+
 # rest_for SECONDS: lets the device rest for so long, outside its owner's hours.
 rest_for() {
     rc-node policy set "windows=$(date -d '3 hours' +%H:00)-$(date -d '4 hours' +%H:00)" >&2
