@@ -93,7 +93,7 @@ fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
     check(
         r#"fixed='lints tests quiet simulator python programs'
         test "$(parts)" = "$fixed"
-        mkdir -p tests/e2e; touch tests/e2e/software/images.rs
+        mkdir -p tests/e2e/software; touch tests/e2e/software/images.rs
         for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
         test "$(RC_CI_BASE=HEAD~ parts)" = "$fixed"
         echo unknown >.ci/base; test "$(parts)" = "$fixed images""#,
