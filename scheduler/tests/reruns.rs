@@ -76,6 +76,8 @@ fn the_table_in_the_manual_has_every_cause_with_its_answers() {
             listed.push(cause);
         }
     }
+    // Different events may have the same cause.
     listed.sort();
+    listed.dedup();
     assert_eq!(listed, RerunCause::ALL);
 }
