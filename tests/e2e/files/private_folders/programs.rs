@@ -71,12 +71,13 @@ fn an_editable_project_that_a_program_brings_makes_its_command_private() {
     place.ok(r#"/usr/bin/python3 -m venv --without-pip ../v; mkdir app; touch app/mine.py
         printf '[project]\nname = "mine"\nversion = "1"\n' >app/pyproject.toml
         site=$(echo ../v/lib/*/site-packages); info=$site/mine-1.dist-info; mkdir $info; echo $PWD/app >$site/mine.pth
-        printf 'Name: mine\nVersion: 1\n' >$info/METADATA
+        printf 'Name: mine\nVersion: 1\n' >$info/METADATA; echo pip >$info/INSTALLER
+        printf '#!%s/../v/bin/python\nimport mine\n' $PWD >../v/bin/mine; chmod +x ../v/bin/mine
+        echo ../../../bin/mine,, >$info/RECORD
         echo "{\"url\": \"file://$PWD/app\", \"dir_info\": {\"editable\": true}}" >$info/direct_url.json"#);
 
-    for flags in ["", "--with local:python3"] {
-        let sent =
-            place.ok(&format!(". ../v/bin/activate; rc-node exec --dry-run {flags} -- python3 -c 'import mine'"));
-        assert!(sent.contains("app") && sent.contains("RC_PRIVATE_PROJECT"), "{flags}: {sent}");
+    for line in ["-- mine", "--with local:python3 -- python3 -c 'import mine'"] {
+        let sent = place.ok(&format!(". ../v/bin/activate; rc-node exec --dry-run {line}"));
+        assert!(sent.contains("app") && sent.contains("RC_PRIVATE_PROJECT"), "{line}: {sent}");
     }
 }

@@ -76,7 +76,7 @@ fn the_node_evicts_originals_only_for_the_users_own_job_which_says_so() {
         ! rc-node wait $(rc-node schedule run runaway) >&2; kept
         head -c 50000000 /dev/urandom > ../../input
         rc-node blob put ../../input 2>&1 | grep -o 'so 1 original'; kept
-        rc-node exec -- sh -c \"$fill\" 27 2>&1 | grep -o 'so 1 original'; kept"
+        rc-node exec -- sh -c \"$fill\" 22 2>&1 | grep -o 'so 1 original'; kept"
     );
     assert_eq!(with_mounts(&script), "57.2 MiB\nso 1 original\n38.1 MiB\nso 1 original\n19.1 MiB\n");
 }
@@ -86,11 +86,17 @@ fn the_node_evicts_originals_only_for_the_users_own_job_which_says_so() {
 fn a_copy_is_on_the_disk_before_its_original_is_replaced() {
     rc_rig::needs!(Root, Program("strace"));
     let script = r#"mkdir card; mount -t tmpfs -o size=8m none card; cd card; echo old | tee a > b
-        strace -f -y -o ../calls -e trace=fsync,syncfs,/^rename rc-node map -j1 'echo new > {}' a b
-        sed -nE 's/.*fsync.*undo\/[^\/]*\/([0-9]+|journal)>.*/\1/p; s/.*rename.*[\/"]([ab])"\).*/\1/p' ../calls | xargs"#;
+        strace -f -y -o ../calls -e trace=openat,fsync,syncfs,/^rename rc-node map -j1 'echo new > {}' a b
+        sed -nE 's/.*undo\/[^\/]*\/([0-9]+)", .*O_CREAT.*/create-\1/p
+            s/.*fsync.*undo\/[^\/]*\/([0-9]+|journal)>.*/sync-\1/p; /card/!s/.*syncfs\(.*/sync-disk/p
+            s/.*rename.*[\/"]([ab])".*/replace-\1/p' ../calls | xargs"#;
     let order = with_mounts(script);
-    let is_before = |earlier: &str, file: &str| order.split(file).next().is_some_and(|start| start.contains(earlier));
-    assert!(is_before("1 journal", " a") && is_before("2 journal", " b") && order.contains(" b"), "{order}");
+    for (copy, file) in [(1, "a"), (2, "b")] {
+        let (_, later) = order.split_once(&format!("create-{copy}")).expect(&order);
+        let (between, _) = later.split_once(&format!("replace-{file}")).expect(&order);
+        let is_synced = |name: &str| between.contains("sync-disk") || between.contains(&format!("sync-{name}"));
+        assert!(is_synced(&copy.to_string()) && is_synced("journal"), "{order}");
+    }
 }
 
 #[test]
