@@ -2,8 +2,10 @@
 
 use crate::support::{config, result, stop, until, wait};
 use rc_node::node::Node;
+use rc_node_engine::jobs::JobOperations;
 use rc_node_engine::operations::ClusterOperations;
-use rc_node_engine::submit::SubmitOptions;
+use rc_node_engine::secrets::SecretOperations;
+use rc_node_engine::submit::{SubmitOptions, TaskSubmitter};
 use rc_node_model::api::parse_tasks;
 use rc_scheduler::{Bytes, ErrorClass, NewTask, Status};
 use serde_json::json;
@@ -24,14 +26,17 @@ async fn with_approved_flow(dir: &Path) -> (Node, NewTask) {
     let (handle, cluster) = (node.handle(), ClusterOperations::new(node.handle()));
     for name in ["KEY", "OTHER"] {
         let request = serde_json::from_value(json!({"value": "hunter2", "force": true})).unwrap();
-        cluster.set_secret(name, request).await.unwrap();
+        SecretOperations::new(&cluster).set_secret(name, request).await.unwrap();
     }
     let payload = json!({"argv": ["sh", "-c", "echo ${#KEY} $(cat)", "{{tasks.a.result.message}}"], "secrets": ["KEY"], "stdin": "in"});
     let flow = json!({"tasks": {
         "a": {"task_type": "echo", "payload": {"message": "mine"}},
         "b": {"task_type": "command", "payload": payload, "sandbox": {"max_file_size": 1000}},
     }});
-    let accepted = cluster.submit_flow(flow.to_string().into_bytes(), &SubmitOptions::default()).await.unwrap();
+    let accepted = JobOperations::new(&cluster)
+        .submit_flow(flow.to_string().into_bytes(), &SubmitOptions::default())
+        .await
+        .unwrap();
     let report = wait(&handle, accepted.task_ids[1].parse().unwrap()).await;
     assert_eq!(result(&report)["stdout"], "7 in\n", "{report:#?}");
     let mut approved = NewTask::new(report.spec.unwrap(), report.payload);
@@ -48,7 +53,7 @@ async fn an_approval_fits_no_changed_task() {
     assert_eq!(run(approved.clone()).await.status, Status::Completed, "the same task may be repeated");
 
     let echo = parse_tasks(br#"{"task_type": "echo", "payload": {"message": "theirs"}}"#).unwrap();
-    let theirs = cluster.submit_for_id(echo, &SubmitOptions::default()).await.unwrap();
+    let theirs = TaskSubmitter::new(&cluster).submit_for_id(echo, &SubmitOptions::default()).await.unwrap();
     let field = |json: &'static str| move |task: &mut NewTask| replace(&mut task.payload, "{", &format!("{{{json},"));
     let changes: [&dyn Fn(&mut NewTask); 13] = [
         &|task| replace(&mut task.payload, "${#KEY}", "$KEY"),

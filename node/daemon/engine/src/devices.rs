@@ -22,14 +22,25 @@ use std::time::Duration;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const LOOKS_MAX: u32 = 60;
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Lists the devices, gives them orders, and renames this one.
+pub struct DeviceOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> DeviceOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> DeviceOperations<'_, N> {
     /// The members with current readings, and their roles if the cluster is certified.
-    #[doc(hidden)]
     pub async fn list_peers(&self) -> Result<Vec<PeerView>, ApiProblem> {
-        self.node().look().await;
-        let peers = self.node().peers().await?;
+        self.cluster.node().look().await;
+        let peers = self.cluster.node().peers().await?;
         let mut views = PeerView::all(&peers);
-        let roles = self.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+        let roles = self.cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
         for (peer, view) in peers.iter().zip(&mut views) {
             let Some((role, by)) = roles.get(&peer.id) else { continue };
             view.set_membership(*role);
@@ -39,29 +50,30 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The state of the cluster, as this device sees it.
-    #[doc(hidden)]
     pub async fn cluster_status(&self) -> Result<ClusterView, ApiProblem> {
-        let status = self.node().status().await?;
+        let status = self.cluster.node().status().await?;
         // Not from the remembered names: whoever asks for the state may be waiting for a device to appear.
-        let peers = self.node().peers().await?;
+        let peers = self.cluster.node().peers().await?;
         let mut names = distinct(peers.iter().map(|peer| (peer.id, peer.name())));
         let distinct_name = names.remove(&status.id).filter(|shown| *shown != status.name);
-        let free = self.node().blobs().and_then(BlobRepository::disk_free_bytes);
+        let free = self.cluster.node().blobs().and_then(BlobRepository::disk_free_bytes);
         // Counting what the store would drop takes longer.
         let disk_full = free.is_some_and(|free| free < BLOB_SPARE_BYTES)
-            && self.node().driver_handle().is_none_or(|node| node.stores().summary().is_disk_full());
+            && self.cluster.node().driver_handle().is_none_or(|node| node.stores().summary().is_disk_full());
         let view = ClusterView { distinct_name, disk_full, ..status.into() };
-        Ok(match self.node().sandbox() {
+        Ok(match self.cluster.node().sandbox() {
             Some(sandbox) => view.with_sandbox(sandbox),
             None => view,
         })
     }
 
     /// Asks the other devices how they see this one.
-    #[doc(hidden)]
     pub async fn check_up(&self) -> Result<CheckupView, ApiProblem> {
-        let checkup =
-            self.node().checkup().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no network"))?;
+        let checkup = self
+            .cluster
+            .node()
+            .checkup()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no network"))?;
         let (report, drops_large_packets) = tokio::join!(checkup.run(), checkup.probe_paths());
         let CheckupReport {
             multicast,
@@ -77,7 +89,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             checked,
         } = report;
 
-        let names = self.names().await;
+        let names = self.cluster.names().await;
         let device = |device: DeviceId| CheckedView {
             device: names.name(device),
             device_id: device.to_string(),
@@ -121,16 +133,14 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The owner's policy of this device, and the way to send orders to others.
-    #[doc(hidden)]
     pub fn policy(&self) -> Result<(&PolicyHandle, &OrderSender), ApiProblem> {
-        self.node().policy().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no policy"))
+        self.cluster.node().policy().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no policy"))
     }
 
     /// Pauses or drains any device, or ends that.
-    #[doc(hidden)]
     pub async fn order_device(&self, device: &str, order: DeviceOrder) -> Result<OrderOutcome, ApiProblem> {
         let (here, orders) = self.policy()?;
-        let devices = ListedDevices::of(self).await?;
+        let devices = ListedDevices::of(self.cluster).await?;
         let &PeerReport { id, me, .. } = devices.find(device)?;
         let name = devices.name(id);
         let reasons: Vec<_> = if me {
@@ -159,10 +169,12 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Renames this device.
-    #[doc(hidden)]
     pub async fn rename_device(&self, name: &str) -> Result<DeviceNameView, ApiProblem> {
-        let own =
-            self.node().name().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot be renamed"))?;
+        let own = self
+            .cluster
+            .node()
+            .name()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot be renamed"))?;
         let name = read_name(name).map_err(|error| InvalidRequest::new("name", error.to_string()))?;
         let saved = own.clone();
         let new = name.clone();
@@ -172,7 +184,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             problem.hint("free some space on this device, and check that the node may write to its data directory")
         })?;
         self.wait_until_listed(|peer| !peer.me || peer.name() == name).await;
-        self.forget_names().await;
+        self.cluster.forget_names().await;
         let (name_at_next_start, decided_by) = own.returns_to().unzip();
         Ok(DeviceNameView { name, name_at_next_start, decided_by })
     }
@@ -180,7 +192,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Waits until this device has heard of a change, so that the next command here does not find the old state.
     async fn wait_until_listed(&self, is_current: impl Fn(&PeerReport) -> bool) {
         for _ in 0..LOOKS_MAX {
-            match self.node().peers().await {
+            match self.cluster.node().peers().await {
                 Ok(peers) if !peers.iter().all(&is_current) => tokio::time::sleep(LOOK_EVERY).await,
                 _ => return,
             }

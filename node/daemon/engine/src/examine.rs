@@ -102,17 +102,27 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Looks at the programs, work directories and terminals of commands.
+pub struct ExamineOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> ExamineOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> ExamineOperations<'_, N> {
     /// Takes the programs of the user's shell; `false` if their names are needed.
-    #[doc(hidden)]
     pub fn set_shell_programs(&self, programs: rc_node_model::routes::ShellPrograms) -> Result<bool, ApiProblem> {
-        Ok(self.real_node()?.commands().programs.set_shell_programs(programs.version, programs.names))
+        Ok(self.cluster.real_node()?.commands().programs.set_shell_programs(programs.version, programs.names))
     }
 
     /// Compares these programs with those of the devices that run commands.
-    #[doc(hidden)]
     pub async fn survey_programs(&self, search: ProgramSearch) -> Result<ProgramFindings, ApiProblem> {
-        let node = self.real_node()?;
+        let node = self.cluster.real_node()?;
         let mut peers = node.peers().await?;
         let all = Vec::from_iter(peers.iter().map(|peer| (peer.id, peer.name())));
         let has = |list: &[String], id: &DeviceId| list.iter().any(|text| matching(&all, text).contains(id));
@@ -141,16 +151,14 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Makes room for so many bytes that a client of this node stores or fetches. Returns whether originals have gone.
-    #[doc(hidden)]
     pub async fn make_disk_room(&self, bytes: u64) -> bool {
-        let Ok(node) = self.real_node() else { return false };
+        let Ok(node) = self.cluster.real_node() else { return false };
         node.commands().kept.give_way(rc_node_workdirs::RoomUser::OwnJob, bytes).await
     }
 
     /// Removes data that can be made again until the disk has so many bytes free.
-    #[doc(hidden)]
     pub async fn drop_caches(&self, bytes: u64) {
-        if let Ok(node) = self.real_node() {
+        if let Ok(node) = self.cluster.real_node() {
             let kept = node.commands().kept.clone();
             // An error means that the node is stopping.
             drop(tokio::task::spawn_blocking(move || kept.make_room(bytes)).await);
@@ -158,7 +166,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Describes the work directory of a failed command, and opens the content that `part` asks for.
-    #[doc(hidden)]
     pub async fn work_dir(
         &self,
         id: &str,
@@ -173,8 +180,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(InvalidRequest::new("path", rule).into());
         }
 
-        let report = self.node().task(self.resolve(id).await?).await?;
-        let names = self.names().await;
+        let report = self.cluster.node().task(self.cluster.resolve(id).await?).await?;
+        let names = self.cluster.names().await;
         if report.are_files_removed() {
             return Err(files_removed(report.id));
         }
@@ -189,9 +196,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             title: "cannot reach the task's work directory".into(),
             ..ApiProblem::new(ErrorCode::NoAnswer, why)
         };
-        let peers = self.node().peers().await?;
+        let peers = self.cluster.node().peers().await?;
         let version = peers.into_iter().find(|peer| peer.id == device && !peer.me).and_then(|peer| peer.version);
-        let stream = self.real_node()?.commands().open_work_dirs(device).await.map_err(|_| {
+        let stream = self.cluster.real_node()?.commands().open_work_dirs(device).await.map_err(|_| {
             unreached(format!("only {name} can have it, and that device is offline"))
                 .hint("try again when it is online")
         })?;
@@ -211,10 +218,9 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Starts relaying between a client and the terminal of a task.
-    #[doc(hidden)]
     pub async fn relay_terminal(&self, id: &str, key: String, client: Box<dyn PeerStream>) -> Result<(), ApiProblem> {
-        let task = self.resolve(id).await?;
-        let node = self.real_node()?.detached();
+        let task = self.cluster.resolve(id).await?;
+        let node = self.cluster.real_node()?.detached();
         let report = node.task(task).await?;
         // A long payload is a blob. The command's device checks the key in any case.
         let is_long = report.spec.is_some_and(|spec| spec.payload_blob.is_some());

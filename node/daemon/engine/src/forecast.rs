@@ -30,23 +30,34 @@ use tokio::sync::Semaphore;
 /// A simulation uses a whole CPU core for seconds, so only one runs at a time.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Simulates what would happen to tasks.
+pub struct ForecastOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> ForecastOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> ForecastOperations<'_, N> {
     /// Simulates the cluster's tasks as it is, and with the changes in the request.
-    #[doc(hidden)]
     pub async fn simulate(&self, request: SimulateRequest) -> Result<SimulateView, ApiProblem> {
-        let names = self.names_now().await;
-        let peers = Arc::new(self.node().peers().await?);
+        let names = self.cluster.names_now().await;
+        let peers = Arc::new(self.cluster.node().peers().await?);
         let capacity = |device: DeviceId| {
             let peer = peers.iter().find(|peer| peer.id == device)?;
             Some(peer.record.clone()?.capacity)
         };
         let asked = request.resolve(&|text| names.find(text), &capacity)?;
         let limit = u32::try_from(2 * TASKS_MAX).unwrap_or(u32::MAX);
-        let (mut reports, _) = self.node().list(limit, Vec::new()).await?;
+        let (mut reports, _) = self.cluster.node().list(limit, Vec::new()).await?;
 
         // Waiting tasks may be older than all recently ended ones, so they are listed separately.
         let known: HashSet<_> = reports.iter().map(|report| report.id).collect();
-        let (waiting, _) = self.node().list(limit, open_statuses()).await?;
+        let (waiting, _) = self.cluster.node().list(limit, open_statuses()).await?;
         reports.extend(waiting.into_iter().filter(|report| !known.contains(&report.id)));
         reports.retain(|report| !only_stores(report));
 

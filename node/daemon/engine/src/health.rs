@@ -5,9 +5,14 @@ mod dismissal;
 mod maps;
 mod tasks;
 
+use crate::devices::DeviceOperations;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::task_output::output_tail;
+use crate::schedules::ScheduleOperations;
+use crate::services::ServiceOperations;
+use crate::stores::StoreOperations;
+use crate::volumes::VolumeOperations;
 use futures_util::future::join_all;
 use rc_node_base::suggest::did_you_mean;
 use rc_node_model::api::{InvalidRequest, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
@@ -37,9 +42,20 @@ fn unchecked(topic: TroubleTopic, problem: &ApiProblem) -> Option<TroubleView> {
     is_meant.then(|| trouble.saying(title, &problem.detail, "try again; the node's log may say more"))
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Lists and dismisses the problems that need attention.
+pub struct HealthOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> HealthOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> HealthOperations<'_, N> {
     /// The troubles of the topics in a list with commas, or of all; the worst first.
-    #[doc(hidden)]
     pub async fn list_troubles(&self, query: &TroublesQuery) -> Result<Vec<TroubleView>, ApiProblem> {
         let named = query
             .topics
@@ -50,7 +66,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let mut all = join_all(topics.map(|topic| self.check(*topic))).await.concat();
         if query.grouped == Some(true) {
-            all = causes::fold(self, all).await;
+            all = causes::fold(self.cluster, all).await;
         }
         join_all(all.iter_mut().map(|trouble| self.add_output(trouble))).await;
         all.sort_by_key(|trouble| (trouble.severity, trouble.effects.is_empty()));
@@ -61,7 +77,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     async fn add_output(&self, trouble: &mut TroubleView) {
         if matches!(trouble.kind, TroubleKind::TaskFailed | TroubleKind::RunFailed | TroubleKind::ServiceFailing)
             && let Some(Ok(task)) = trouble.task_id.as_ref().map(|task| task.parse())
-            && let Ok(tail) = tokio::time::timeout(OUTPUT_TIME_MAX, output_tail(self, task)).await
+            && let Ok(tail) = tokio::time::timeout(OUTPUT_TIME_MAX, output_tail(self.cluster, task)).await
         {
             trouble.output = Some(tail.lines()).filter(|lines| !lines.is_empty());
         }
@@ -76,23 +92,30 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     async fn troubles_of(&self, topic: TroubleTopic) -> Result<Vec<TroubleView>, ApiProblem> {
         Ok(match topic {
-            TroubleTopic::Schedules => self.list_schedules().await?.iter().filter_map(health::of_schedule).collect(),
+            TroubleTopic::Schedules => ScheduleOperations::new(self.cluster)
+                .list_schedules()
+                .await?
+                .iter()
+                .filter_map(health::of_schedule)
+                .collect(),
             TroubleTopic::Services => {
                 let of = |service: &_| health::of_service(service).into_iter().chain(health::of_service_files(service));
-                self.list_services().await?.iter().flat_map(of).collect()
+                ServiceOperations::new(self.cluster).list_services().await?.iter().flat_map(of).collect()
             }
-            TroubleTopic::Volumes => self.known_volumes().await.iter().flat_map(health::of_volume).collect(),
-            TroubleTopic::Tasks => tasks::troubles(self).await?,
+            TroubleTopic::Volumes => {
+                VolumeOperations::new(self.cluster).known_volumes().await.iter().flat_map(health::of_volume).collect()
+            }
+            TroubleTopic::Tasks => tasks::troubles(self.cluster).await?,
             TroubleTopic::Stores => {
-                let stores = self.list_stores(StoresQuery { limit: Some(0) }).await?;
+                let stores = StoreOperations::new(self.cluster).list_stores(StoresQuery { limit: Some(0) }).await?;
                 stores.devices.iter().filter_map(health::of_store).collect()
             }
             TroubleTopic::Notifications => {
-                let node = self.notifying_node()?;
-                let targets = node.notifier().list_targets(node, &self.names().await).await?;
+                let node = self.cluster.notifying_node()?;
+                let targets = node.notifier().list_targets(node, &self.cluster.names().await).await?;
                 targets.iter().filter_map(health::of_target).collect()
             }
-            _ => self.list_peers().await?.iter().flat_map(health::of_device).collect(),
+            _ => DeviceOperations::new(self.cluster).list_peers().await?.iter().flat_map(health::of_device).collect(),
         })
     }
 }

@@ -1,8 +1,13 @@
-//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the operations on top
-//! of it, and its events, metrics and logs. Knows neither HTTP nor the command line.
+//! A whole node in this process: the operations of the API and the cluster's side of each feature, on top of the driver.
+//! Knows neither HTTP nor the command line.
 //!
-//! [`node`] starts it. A task takes its way through [`operations`] and [`driver`]. Every other module is one feature:
-//! within it, `driver` is the part that uses the driver's state, and `operations` the part that the API calls.
+//! The modules form layers, and `tests/tidy/engine.rs` has their exact order:
+//!
+//! - [`node`] assembles a node and starts it. No other module imports it.
+//! - Each feature has a module, and a type for its operations, such as [`schedules::ScheduleOperations`]. A feature's file
+//!   `driver` has the part that runs inside the driver's loop.
+//! - [`operations`] accepts, lists and finds tasks.
+//! - [`handle`] sends requests to the driver, and holds the state of the features.
 
 #![forbid(unsafe_code)]
 
@@ -10,8 +15,8 @@ pub mod aliases;
 mod checkpoints;
 pub mod devices;
 pub mod downloads;
-mod examine;
-mod forecast;
+pub mod examine;
+pub mod forecast;
 pub mod handle;
 pub mod health;
 pub mod jobs;
@@ -20,13 +25,14 @@ pub mod node;
 mod notifications;
 pub mod operations;
 mod permissions;
+mod released;
 pub mod schedules;
 pub mod secrets;
-mod services;
+pub mod services;
 pub mod software;
 mod start_error;
 pub mod stats;
 pub mod stores;
 pub mod submit;
-mod volumes;
+pub mod volumes;
 mod work_dirs;

@@ -13,6 +13,7 @@ pub(crate) mod revoked_work;
 pub mod roster;
 mod sync;
 
+use crate::operations::ClusterOperations;
 use rc_node_model::member_role::MembershipRole;
 pub use sync::fuzz;
 pub(crate) use sync::serve;
@@ -29,6 +30,18 @@ use recent::RecentPhrase;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Invites, certifies, changes and removes members.
+pub struct MembershipOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> MembershipOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
 
 /// The membership did not change.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,7 @@ pub(crate) mod driver;
 mod troubles;
 
 use crate::handle::NodeHandle;
+use crate::operations::ClusterOperations;
 use rc_node_base::outgoing::PostResponse;
 use rc_node_config::NodeConfig;
 use rc_node_device::identity::{NOTIFICATIONS_FILE, read_private, write_private};
@@ -18,6 +19,18 @@ use std::sync::Arc;
 
 const SEAL_CONTEXT: &[u8] = b"notifications";
 const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Watches jobs and devices, and describes their problems for notifications.
+pub(crate) struct NotificationOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> NotificationOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub(crate) const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
 
 /// The notifier of a node, with the place of its state.
 #[derive(Clone)]

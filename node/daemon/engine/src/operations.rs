@@ -1,6 +1,5 @@
-//! The application on top of the driver: checks and submits tasks, lists them, and finds things by their names. Each
-//! feature adds its own methods to [`ClusterOperations`]. Reaches the node only through [`NodeApi`], and knows nothing
-//! about HTTP.
+//! The operations that all features build on: accepts and lists tasks, finds things by their names, and keeps the catalog.
+//! Reaches the node only through [`NodeApi`], and knows neither the features nor HTTP.
 
 pub(crate) mod accept;
 pub(crate) mod catalog;

@@ -12,6 +12,8 @@ use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::catalog::take_entry;
 use crate::operations::concurrently::each;
+use crate::submit::TaskSubmitter;
+use crate::volumes::VolumeOperations;
 use crate::volumes::revision::ScheduleRevision;
 use log::{ScheduleLog, logs};
 use rc_node_base::calendar::timestamp::{known, rfc3339};
@@ -38,7 +40,19 @@ const NEXT_SHOWN: usize = 5;
 /// Most schedules of a cluster; a device lists at most 1,000 tasks of one type.
 const SCHEDULES_MAX: usize = 500;
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Stores, lists, pauses, runs and removes schedules.
+pub struct ScheduleOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> ScheduleOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> ScheduleOperations<'_, N> {
     /// Stores a schedule, or replaces the one of its name.
     ///
     /// # Errors
@@ -56,7 +70,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
         }
 
-        let (all, stamps) = self.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define, now_ms).await?;
+        let (all, stamps) =
+            self.cluster.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define, now_ms).await?;
         let older = all.get(&request.name);
         if older.is_none() && all.len() >= SCHEDULES_MAX {
             return Err(
@@ -66,12 +81,12 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
         if let Some(task) = &mut work.task {
-            self.hide_stored_inputs(task).await?;
+            TaskSubmitter::new(self.cluster).hide_stored_inputs(task).await?;
         }
 
-        let CheckedWork { blobs, what, needs, approvals, tasks } = check(self, &request.name, &work).await?;
+        let CheckedWork { blobs, what, needs, approvals, tasks } = check(self.cluster, &request.name, &work).await?;
         work.approvals = approvals;
-        work.devices = devices(self, &request.name, &work).await?;
+        work.devices = devices(self.cluster, &request.name, &work).await?;
         let spec = ScheduleSpec {
             id: older.map_or_else(new_id, |older| older.metadata.id.clone()),
             when: request.when,
@@ -84,13 +99,15 @@ impl<N: NodeApi> ClusterOperations<N> {
             what,
             late_ms: request.late.map(late_ms).transpose()?,
             first_ms: times.next(now_ms),
-            added_by: Some(self.node().status().await?.name),
+            added_by: Some(self.cluster.node().status().await?.name),
             before_0_3: false,
         };
 
-        self.declare_standing(crate::volumes::StandingUser::Schedule(request.name.clone()), &tasks).await?;
-        let stored = store(self, &request.name, (&spec, stamps), &work, &blobs, older).await?;
-        let mut view = view(self, &request.name, &spec, None).await;
+        VolumeOperations::new(self.cluster)
+            .declare_standing(crate::volumes::StandingUser::Schedule(request.name.clone()), &tasks)
+            .await?;
+        let stored = store(self.cluster, &request.name, (&spec, stamps), &work, &blobs, older).await?;
+        let mut view = view(self.cluster, &request.name, &spec, None).await;
         view.ack_devices = stored.ack_devices;
         Ok(view)
     }
@@ -100,10 +117,10 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// # Errors
     /// The node is stopping or too busy.
     pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, ApiProblem> {
-        let all = self.catalog().list::<ScheduleKind>().await?;
-        let logs = logs(self).await?;
+        let all = self.cluster.catalog().list::<ScheduleKind>().await?;
+        let logs = logs(self.cluster).await?;
         let views = each(all.into_values(), |schedule| {
-            let cluster = self.clone();
+            let cluster = self.cluster.clone();
             let log = logs.get(&schedule.metadata.id).cloned();
             async move { view(&cluster, &schedule.name, &schedule.metadata, log.as_ref()).await }
         });
@@ -116,9 +133,9 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// There is no such schedule, or the node is stopping.
     pub async fn show_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
-        let log = logs(self).await?.remove(&schedule.metadata.id);
-        let mut view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
-        ScheduledWork { task: view.task, flow: view.flow, .. } = self.catalog().payload(&schedule).await?;
+        let log = logs(self.cluster).await?.remove(&schedule.metadata.id);
+        let mut view = view(self.cluster, &schedule.name, &schedule.metadata, log.as_ref()).await;
+        ScheduledWork { task: view.task, flow: view.flow, .. } = self.cluster.catalog().payload(&schedule).await?;
         Ok(view)
     }
 
@@ -128,10 +145,11 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// There is no such schedule, or the node is stopping.
     pub async fn schedule_history(&self, name: &str) -> Result<Vec<ScheduleRunView>, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
-        let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
+        let log = logs(self.cluster).await?.remove(&schedule.metadata.id).unwrap_or_default();
         // The latest first, as in every list.
-        let views =
-            each(log.runs.into_iter().rev(), |run| async { SeenRun::of(self, &schedule.metadata, run).await.view });
+        let views = each(log.runs.into_iter().rev(), |run| async {
+            SeenRun::of(self.cluster, &schedule.metadata, run).await.view
+        });
         Ok(views.await)
     }
 
@@ -143,14 +161,14 @@ impl<N: NodeApi> ClusterOperations<N> {
         let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Set).await?;
         let mut spec = schedule.metadata.clone();
         let mut ack_devices = Vec::new();
-        let log = logs(self).await?.remove(&spec.id);
+        let log = logs(self.cluster).await?.remove(&spec.id);
         let paused = if paused { ScheduleEdit::Pause } else { ScheduleEdit::Resume }.leaves_paused(spec.paused);
         // The others may have changed it meanwhile.
         if spec.paused != paused || self.hears_nobody().await {
             spec.set_paused(paused, clock::now().wall_ms);
             ack_devices = self.store_again(&schedule, &spec, stamps).await?.ack_devices;
         }
-        let view = view(self, &schedule.name, &spec, log.as_ref()).await;
+        let view = view(self.cluster, &schedule.name, &spec, log.as_ref()).await;
         Ok(ScheduleView { ack_devices, ..view })
     }
 
@@ -176,9 +194,9 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     async fn swap_work(&self, name: &str, new: ScheduleRevision) -> Result<ScheduleRevision, ApiProblem> {
         let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Define).await?;
-        let work = self.catalog().payload(&schedule).await?;
+        let work = self.cluster.catalog().payload(&schedule).await?;
         let spec = ScheduleSpec { what: new.what, ..schedule.metadata.clone() };
-        store(self, name, (&spec, stamps), &new.work, &new.blobs, Some(&schedule)).await?;
+        store(self.cluster, name, (&spec, stamps), &new.work, &new.blobs, Some(&schedule)).await?;
         Ok(ScheduleRevision { what: schedule.metadata.what, work, blobs: schedule.blobs })
     }
 
@@ -187,7 +205,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let needs = first_release_to_submit(&seen.name, work)?;
         let is_settled = seen.metadata.meaning().is_some() || seen.metadata.zone.ends_with(needs.schedule_mark());
         // Stored again by a member, the schedule of a guest would get a member's rights.
-        if is_settled || self.is_of_guest(Some(seen.stored_as)).await? {
+        if is_settled || self.cluster.is_of_guest(Some(seen.stored_as)).await? {
             return Ok(());
         }
 
@@ -205,12 +223,12 @@ impl<N: NodeApi> ClusterOperations<N> {
         spec: &ScheduleSpec,
         stamps: EntryStamps,
     ) -> Result<AcceptedView, ApiProblem> {
-        let work = self.catalog().payload(schedule).await?;
-        store(self, &schedule.name, (spec, stamps), &work, &schedule.blobs, Some(schedule)).await
+        let work = self.cluster.catalog().payload(schedule).await?;
+        store(self.cluster, &schedule.name, (spec, stamps), &work, &schedule.blobs, Some(schedule)).await
     }
 
     async fn edit_schedule(&self, name: &str, edit: EntryEdit) -> Result<(ScheduleEntry, EntryStamps), ApiProblem> {
-        let (all, stamps) = self.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
+        let (all, stamps) = self.cluster.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
         Ok((take_entry(all, name, |text| ApiProblem::new(ErrorCode::NoSchedule, text))?, stamps))
     }
 
@@ -220,15 +238,15 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// There is no such schedule, or the node is stopping.
     pub async fn remove_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
         let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Remove).await?;
-        let log = logs(self).await?.remove(&schedule.metadata.id);
-        let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
+        let log = logs(self.cluster).await?.remove(&schedule.metadata.id);
+        let view = view(self.cluster, &schedule.name, &schedule.metadata, log.as_ref()).await;
         let key = rc_node_notify::TaskJob::key_of_schedule(&schedule.metadata.id);
-        self.catalog().remove(&schedule, stamps).await?;
-        if let Some(node) = self.node().driver_handle() {
+        self.cluster.catalog().remove(&schedule, stamps).await?;
+        if let Some(node) = self.cluster.node().driver_handle() {
             node.notifier().end_job(&key, "was removed");
         }
         self.schedule_trouble_seen(&view.name, None);
-        self.catalog().remove_versions(log.unwrap_or_default().stored_as).await?;
+        self.cluster.catalog().remove_versions(log.unwrap_or_default().stored_as).await?;
         Ok(view)
     }
 
@@ -241,46 +259,45 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The same; with `is_forced`, earlier runs do not count.
-    #[doc(hidden)]
     pub async fn start_run(&self, name: &str, is_forced: bool) -> Result<ScheduleRunView, ApiProblem> {
         // A second click must see the run of the first.
-        let _alone = self.schedule_signals().starting.lock().await;
+        let _alone = self.cluster.schedule_signals().starting.lock().await;
         let schedule = self.schedule_entry(name).await?;
         let spec = &schedule.metadata;
-        let work = self.catalog().payload(&schedule).await?;
-        let log = logs(self).await?.remove(&spec.id).unwrap_or_default();
-        let mut runs = seen_runs(self, spec, &log).await;
+        let work = self.cluster.catalog().payload(&schedule).await?;
+        let log = logs(self.cluster).await?.remove(&spec.id).unwrap_or_default();
+        let mut runs = seen_runs(self.cluster, spec, &log).await;
 
         if !is_forced {
             if let Some(going) = runs.iter().rfind(|seen| seen.standing.holds_back_a_run_by_hand(spec.overlap())) {
                 return Ok(ScheduleRunView { was_going: true, ..going.view.clone() });
             }
-            make_way(self, &mut runs, spec.overlap()).await?;
+            make_way(self.cluster, &mut runs, spec.overlap()).await?;
         }
 
         // Notifications know the schedule of a task by its key.
         let key = format!("schedule/{}/{}", spec.id, new_id());
-        let run = submit(self, &schedule, &work, Some(&key)).await?.run(None);
-        log.store(self, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
-        Ok(SeenRun::of(self, spec, run).await.view)
+        let run = submit(self.cluster, &schedule, &work, Some(&key)).await?.run(None);
+        log.store(self.cluster, &schedule, [with_ends(runs), vec![run.clone()]].concat()).await?;
+        Ok(SeenRun::of(self.cluster, spec, run).await.view)
     }
 
     /// This device has looked at a schedule, and found it in this trouble or in none.
     fn schedule_trouble_seen(&self, name: &str, trouble: Option<&ScheduleTrouble>) {
-        if let Some(node) = self.node().driver_handle() {
+        if let Some(node) = self.cluster.node().driver_handle() {
             node.notifier().schedule_seen(name, trouble);
         }
     }
 
     async fn hears_nobody(&self) -> bool {
-        match self.node().driver_handle() {
+        match self.cluster.node().driver_handle() {
             Some(node) => node.driver().hears_nobody().await,
             None => false,
         }
     }
 
     async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {
-        self.catalog().get(name, ErrorCode::NoSchedule).await
+        self.cluster.catalog().get(name, ErrorCode::NoSchedule).await
     }
 }
 

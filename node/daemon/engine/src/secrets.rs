@@ -33,6 +33,18 @@ pub(crate) const SECRETS_MAX: usize = 100;
 const LOOK_PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(15)];
 const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Secrets, Duration::from_secs(30));
 
+/// Stores, shares, lists and removes secrets.
+pub struct SecretOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> SecretOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
 /// The versions of secrets.
 pub(crate) struct SecretKind;
 
@@ -218,7 +230,7 @@ async fn merge_rivals(node: &NodeHandle) -> Result<(), ApiProblem> {
         let held = node.secrets().vault.head(&entry.metadata.name);
         if held.is_some_and(|held| held != *head) && !is_guest(head.author.id()) {
             let content = cluster.catalog().payload(entry).await?;
-            cluster.merge_secret(&SecretVersion { head: head.clone(), content }).await?;
+            SecretOperations::new(&cluster).merge_secret(&SecretVersion { head: head.clone(), content }).await?;
         }
     }
     Ok(())
@@ -235,9 +247,10 @@ pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn Peer
     let answer = |call| async move {
         let done = match call {
             SecretCall::Changed => look(&node).await.map(drop),
-            SecretCall::Share { name, devices, force } => {
-                ClusterOperations::new(node).share_for(peer, &name, &devices, force).await.map(drop)
-            }
+            SecretCall::Share { name, devices, force } => SecretOperations::new(&ClusterOperations::new(node))
+                .share_for(peer, &name, &devices, force)
+                .await
+                .map(drop),
         };
         Ok(done.map_err(|problem| problem.detail))
     };

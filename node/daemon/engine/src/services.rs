@@ -19,7 +19,9 @@ use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::catalog::take_entry;
+use crate::submit::TaskSubmitter;
 use crate::volumes::StandingUser;
+use crate::volumes::VolumeOperations;
 use crate::volumes::revision::ServiceRevision;
 use rc_node_base::clock;
 use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
@@ -39,35 +41,50 @@ const SERVICES_MAX: usize = 64;
 type ReplicaCount = (u32, Option<u32>);
 type ServiceEntry = CatalogEntry<ServiceKind>;
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Stores, scales, lists and removes services.
+pub struct ServiceOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> ServiceOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> ServiceOperations<'_, N> {
     fn serving_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
+        self.cluster
+            .node()
+            .driver_handle()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
     }
 
     pub(crate) async fn service_named(&self, name: &str) -> Result<ServiceEntry, ApiProblem> {
-        take_entry(self.catalog().list().await?, name, ApiProblem::service_not_found)
+        take_entry(self.cluster.catalog().list().await?, name, ApiProblem::service_not_found)
     }
 
     async fn edit_service(&self, name: &str, edit: EntryEdit) -> Result<(ServiceEntry, EntryStamps), ApiProblem> {
         clock::confirmed().await;
-        let (all, stamps) = self.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
+        let (all, stamps) = self.cluster.catalog().begin_edit(name, edit, clock::now().wall_ms).await?;
         Ok((take_entry(all, name, ApiProblem::service_not_found)?, stamps))
     }
 
     /// Stores a service, or replaces the one of its name. Replicas that would be the same keep running.
-    #[doc(hidden)]
     pub async fn add_service(&self, mut request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
         let invalid = |why| InvalidRequest::new("name", format!("{:?} is not a valid name: it {why}", request.name));
         let name = checked_name(&request.name).map_err(invalid)?;
-        self.hide_stored_inputs(&mut request.task).await?;
+        TaskSubmitter::new(self.cluster).hide_stored_inputs(&mut request.task).await?;
         let options = template::options(&request)?;
         let least = request.replicas.or(request.replicas_max.map(|_| 1));
         let replicas = least.map(|least| checked_count((least, request.replicas_max))).transpose()?;
         let options = self.options_to_store(&name, &request, options).await?;
-        let (template, what) = template::of(self, &name, &request, &options).await?;
+        let (template, what) = template::of(self.cluster, &name, &request, &options).await?;
         let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
         clock::confirmed().await;
-        let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit, clock::now().wall_ms).await?;
+        let (mut all, stamps) =
+            self.cluster.catalog().begin_edit::<ServiceKind>(&name, edit, clock::now().wall_ms).await?;
         let before = all.remove(&name);
         if all.len() >= SERVICES_MAX {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
@@ -77,13 +94,15 @@ impl<N: NodeApi> ClusterOperations<N> {
         let task = template.task(ReplicaId { service: &name, revision: 0, number: 0 });
         task.iter().try_for_each(|task| connect::check_ports(task, &name, options.port, &all))?;
         let connects = task.iter().any(|task| task.spec.required_permissions.contains(CONNECT_CAPABILITY));
-        if options.publish && connects && self.is_of_guest(None).await? {
+        if options.publish && connects && self.cluster.is_of_guest(None).await? {
             return Err(InvalidRequest::new("publish", "cannot be set with `connect`: this device is a guest").into());
         }
-        self.declare_standing(StandingUser::Service(name.clone()), task.as_slice()).await?;
+        VolumeOperations::new(self.cluster)
+            .declare_standing(StandingUser::Service(name.clone()), task.as_slice())
+            .await?;
 
         if let Some(before) = &before
-            && self.catalog().payload(before).await.is_ok_and(|stored| stored == template)
+            && self.cluster.catalog().payload(before).await.is_ok_and(|stored| stored == template)
         {
             let is_same = count_of(before) == replicas;
             return if is_same { self.show_service(&name).await } else { self.scale_service(&name, replicas).await };
@@ -112,8 +131,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         if let Ok(stored) = self.service_named(name).await
             && !stored.metadata.options.image_defaults
         {
-            let (repeated, _) = template::of(self, name, request, &earlier).await?;
-            if self.catalog().payload(&stored).await.is_ok_and(|template| template == repeated) {
+            let (repeated, _) = template::of(self.cluster, name, request, &earlier).await?;
+            if self.cluster.catalog().payload(&stored).await.is_ok_and(|template| template == repeated) {
                 return Ok(earlier);
             }
         }
@@ -121,14 +140,12 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Changes the number of replicas.
-    #[doc(hidden)]
     pub async fn scale_service(&self, name: &str, replicas: ReplicaCount) -> Result<ServiceView, ApiProblem> {
         let replicas = checked_count(replicas)?;
         self.change_service(name, EntryEdit::Set, Some(replicas)).await
     }
 
     /// Begins a new revision with the same command.
-    #[doc(hidden)]
     pub async fn restart_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
         self.change_service(name, EntryEdit::Restart, None).await
     }
@@ -153,7 +170,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         let task = template.task(ReplicaId { service: name, revision: 0, number: 0 });
-        self.declare_standing(StandingUser::Service(name.to_owned()), task.as_slice()).await?;
+        VolumeOperations::new(self.cluster)
+            .declare_standing(StandingUser::Service(name.to_owned()), task.as_slice())
+            .await?;
         let (before, stamps) = self.edit_service(name, EntryEdit::DefineAndSet).await?;
         let version = next_version(Some(&before)).max(stamps.defined);
         let revision = stamps.revision;
@@ -161,7 +180,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             ServiceSpec { version, revision, replicas, replicas_max: None, what, options, watched: None, before_0_3 };
         let replaced = before.versions().map(|it| it.stored_as).collect();
         self.store_service(name, (spec, stamps), &template, None).await?;
-        self.catalog().remove_versions(replaced).await
+        self.cluster.catalog().remove_versions(replaced).await
     }
 
     async fn cancel_replicas(&self, name: &str) -> Result<(), ApiProblem> {
@@ -181,7 +200,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     ) -> Result<ServiceView, ApiProblem> {
         let (before, stamps) = self.edit_service(name, edit).await?;
         let name = before.name.clone();
-        let template = self.catalog().payload(&before).await?;
+        let template = self.cluster.catalog().payload(&before).await?;
         let version = next_version(Some(&before));
         let replicas = replicas.unwrap_or(count_of(&before));
         if edit == EntryEdit::Set {
@@ -211,47 +230,44 @@ impl<N: NodeApi> ClusterOperations<N> {
         let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
         // Once the new revision is stored, a keeper may at once stop a replica to make room for it.
         let mut fallbacks = view::ready_revisions(name, &self.serving_node()?.seen_replicas().await?);
-        let stored = self.catalog().add(&entry, Some(stamps)).await?;
+        let stored = self.cluster.catalog().add(&entry, Some(stamps)).await?;
 
         let older: Vec<_> = before.iter().flat_map(ServiceEntry::versions).collect();
         fallbacks.extend(older.first().map(|it| it.metadata.revision));
         fallbacks.remove(&spec.revision);
 
         let outdated = older.iter().filter(|it| !fallbacks.contains(&it.metadata.revision)).map(|it| it.stored_as);
-        self.catalog().remove_versions(outdated.collect()).await?;
-        let mut view = view::of(self, name, spec, &self.serving_node()?.seen_replicas().await?).await;
+        self.cluster.catalog().remove_versions(outdated.collect()).await?;
+        let mut view = view::of(self.cluster, name, spec, &self.serving_node()?.seen_replicas().await?).await;
         view.ack_devices = stored.ack_devices;
         Ok(view)
     }
 
     /// The cluster's services by name.
-    #[doc(hidden)]
     pub async fn list_services(&self) -> Result<Vec<ServiceView>, ApiProblem> {
-        let all = self.catalog().list::<ServiceKind>().await?;
+        let all = self.cluster.catalog().list::<ServiceKind>().await?;
         let mut views = Vec::new();
         let replicas = self.serving_node()?.seen_replicas().await?;
         for (name, service) in all {
-            views.push(view::of(self, &name, service.metadata, &replicas).await);
+            views.push(view::of(self.cluster, &name, service.metadata, &replicas).await);
         }
         Ok(views)
     }
 
     /// A service with its replicas.
-    #[doc(hidden)]
     pub async fn show_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
         let ServiceEntry { name, metadata, .. } = self.service_named(name).await?;
-        Ok(view::of(self, &name, metadata, &self.serving_node()?.seen_replicas().await?).await)
+        Ok(view::of(self.cluster, &name, metadata, &self.serving_node()?.seen_replicas().await?).await)
     }
 
     /// Removes a service, and cancels its replicas.
-    #[doc(hidden)]
     pub async fn remove_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
         let (newest, stamps) = self.edit_service(name, EntryEdit::Remove).await?;
         let node = self.serving_node()?;
-        self.catalog().remove(&newest, stamps).await?;
+        self.cluster.catalog().remove(&newest, stamps).await?;
         self.cancel_replicas(&newest.name).await?;
         node.notifier().end(&keeper::trouble_key(&newest.name), &format!("{} was removed", newest.name));
-        let mut view = view::of(self, &newest.name, newest.metadata, &node.seen_replicas().await?).await;
+        let mut view = view::of(self.cluster, &newest.name, newest.metadata, &node.seen_replicas().await?).await;
         view.status = ServiceStatus::Stopped;
         view.detail = None;
         Ok(view)

@@ -30,6 +30,7 @@ pub(crate) mod wire;
 pub(crate) use serve::serve;
 pub use wire::fuzz_decode;
 
+use crate::operations::ClusterOperations;
 use jobs::SoftwareJobs;
 use locks::LockCache;
 use packs::PackShelf;
@@ -49,6 +50,18 @@ pub(crate) const PLATFORM_NOTE: &str = "software";
 /// The directories in the data directory for the list of packs, and for the files of micromamba and uv.
 const PACKS_DIR: &str = "software-packs";
 const CACHE_DIR: &str = "software-cache";
+
+/// Resolves, lists, updates and removes software.
+pub struct SoftwareOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> SoftwareOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
 
 /// The installed software of a device that runs commands.
 #[cfg(unix)]

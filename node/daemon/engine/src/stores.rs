@@ -11,6 +11,7 @@ mod removal;
 
 pub(crate) use files::{OpenNeeds, TaskFiles, used_tasks};
 
+use crate::operations::ClusterOperations;
 use async_trait::async_trait;
 use rc_node_model::api::{StoreView, UnreachedReason};
 use rc_node_model::reports::DriverError;
@@ -39,6 +40,18 @@ const PROTOCOL: JsonProtocol = JsonProtocol {
 };
 /// The time for a request that changes nothing.
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Lists and prunes the blob stores, and removes the files of tasks.
+pub struct StoreOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> StoreOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
 
 /// A request to a store.
 #[derive(Debug, Clone, Serialize, Deserialize)]

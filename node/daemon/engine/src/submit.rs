@@ -44,34 +44,43 @@ fn into_list(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, us
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+/// Submits or plans tasks that are not a batch.
+pub struct TaskSubmitter<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> TaskSubmitter<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
+
+impl<N: NodeApi> TaskSubmitter<'_, N> {
     /// Submits tasks and returns their state.
-    #[doc(hidden)]
     pub async fn submit_tasks(
         &self,
         requests: TaskRequests,
         options: &SubmitOptions<'_>,
     ) -> Result<Vec<AcceptedView>, ApiProblem> {
-        accept(self, self.prepare(requests, options).await?, options.disks, options.trace).await
+        accept(self.cluster, self.prepare(requests, options).await?, options.disks, options.trace).await
     }
 
     /// Submits a task and returns only its id, for a client that goes on to wait for the result.
-    #[doc(hidden)]
     pub async fn submit_for_id(
         &self,
         request: TaskRequests,
         options: &SubmitOptions<'_>,
     ) -> Result<TaskId, ApiProblem> {
         let mut tasks = self.prepare(request, options).await?;
-        self.node().trace(&mut tasks, options.trace);
-        Ok(self.node().submit(tasks, options.disks).await?.tasks.first().copied().unwrap_or_default())
+        self.cluster.node().trace(&mut tasks, options.trace);
+        Ok(self.cluster.node().submit(tasks, options.disks).await?.tasks.first().copied().unwrap_or_default())
     }
 
     /// Shows where tasks would run, without submitting them.
-    #[doc(hidden)]
     pub async fn plan_tasks(&self, requests: TaskRequests) -> Result<Vec<ExplainView>, ApiProblem> {
         let (requests, at) = into_list(requests);
-        let plans = self.node().plan(convert(self, requests, &at).await?).await?;
+        let plans = self.cluster.node().plan(convert(self.cluster, requests, &at).await?).await?;
         Ok(plans.iter().map(ExplainView::new).collect())
     }
 
@@ -94,7 +103,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         // A task with a key and no timeout may have to take the form in which the first release stores it. Only the requests
         // show whether a timeout was given, so that is noted before they are converted.
         let lacks_timeout = without_timeout(&requests);
-        let tasks = convert(self, requests, &at).await?;
-        Ok(choose_forms(self, tasks, lacks_timeout).await)
+        let tasks = convert(self.cluster, requests, &at).await?;
+        Ok(choose_forms(self.cluster, tasks, lacks_timeout).await)
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod revision;
 pub(crate) use operations::StandingUser;
 
 use crate::handle::NodeHandle;
+use crate::operations::ClusterOperations;
 use crate::operations::guests::trust;
 use crate::services::driver::ServiceIndex;
 use crate::services::driver::records;
@@ -33,6 +34,18 @@ use tokio::sync::{Mutex, watch};
 
 /// The pause before a busy driver is asked again.
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Lists, moves, restores and removes volumes.
+pub struct VolumeOperations<'a, N> {
+    cluster: &'a ClusterOperations<N>,
+}
+
+impl<'a, N> VolumeOperations<'a, N> {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+        Self { cluster }
+    }
+}
 
 /// The node, as its volumes see it.
 pub(crate) struct VolumeNode {
@@ -99,7 +112,9 @@ impl VolumeHost for VolumeNode {
     }
 
     async fn revision(&self, volume: &str, label: &str) -> Option<rc_scheduler::BlobRef> {
-        crate::operations::ClusterOperations::new(self.node.clone()).store_revision(volume, label).await
+        VolumeOperations::new(&crate::operations::ClusterOperations::new(self.node.clone()))
+            .store_revision(volume, label)
+            .await
     }
 
     fn report(&self, volume: &str, event: VolumeEvent) {

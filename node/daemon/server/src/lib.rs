@@ -5,6 +5,7 @@
 
 mod body;
 mod bridge;
+mod features;
 mod guard;
 mod hints;
 mod large;

@@ -57,7 +57,7 @@ impl<N: NodeApi> AppState<N> {
     /// Submits the tasks of the schedules that this device stores, until the node stops. A real node does that by
     /// itself; then this only waits until it stops.
     pub async fn run_schedules(self) {
-        self.0.cluster.clone().run_schedules().await;
+        self.schedules().run_schedules().await;
     }
 
     /// Opens the web page on the HTTP port `address`.

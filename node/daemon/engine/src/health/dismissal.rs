@@ -1,6 +1,7 @@
 //! Notes for all devices that the user has dealt with the failures of a job. The note is a task that never runs, whose id
 //! follows from the latest failure, so another failure raises the alarm again.
 
+use super::HealthOperations;
 use super::tasks::{ended_ms, failed_tasks, groups};
 use crate::handle::NodeApi;
 use crate::jobs::never_run;
@@ -25,19 +26,18 @@ pub(super) async fn is_dismissed<N: NodeApi>(cluster: &ClusterOperations<N>, fai
     cluster.node().task(note).await.is_ok()
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> HealthOperations<'_, N> {
     /// Ends the alarms about the jobs and tasks with these whole ids, and returns their number.
-    #[doc(hidden)]
     pub async fn dismiss_failures(&self, ids: &BTreeSet<String>) -> Result<usize, ApiProblem> {
-        let failed = failed_tasks(self).await?;
+        let failed = failed_tasks(self.cluster).await?;
         let is_named =
             |task: &&TaskReport| ids.contains(&task.id.to_string()) || ids.contains(&JobId::of(task).to_string());
         let mut jobs = groups(failed.iter(), JobId::of);
         jobs.retain(|tasks| tasks.iter().all(is_named));
 
         for tasks in &jobs {
-            for note in self.node().submit(vec![note_for(tasks)], None).await?.tasks {
-                self.node().cancel(note).await?;
+            for note in self.cluster.node().submit(vec![note_for(tasks)], None).await?.tasks {
+                self.cluster.node().cancel(note).await?;
             }
         }
         Ok(jobs.len())

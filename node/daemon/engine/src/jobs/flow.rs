@@ -22,11 +22,7 @@ use std::collections::BTreeMap;
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits the flow that `body` has as JSON, as a whole or not at all.
-    pub(crate) async fn submit_flow(
-        &self,
-        body: Vec<u8>,
-        options: &SubmitOptions<'_>,
-    ) -> Result<BatchAccepted, ApiProblem> {
+    pub async fn submit_flow(&self, body: Vec<u8>, options: &SubmitOptions<'_>) -> Result<BatchAccepted, ApiProblem> {
         // A short flow may have many tasks.
         let (head, requests, names) = compute(usize::MAX, move || {
             let plan = parse_flow(&body)?;
@@ -44,12 +40,12 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// The newest flows.
-    pub(crate) async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
+    pub async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
         views(self.cluster, query, |view| view.job_kind() == JobKind::Flow).await
     }
 
     /// The flow that `id` means, with all its tasks.
-    pub(crate) async fn show_flow(&self, id: &str) -> Result<FlowView, ApiProblem> {
+    pub async fn show_flow(&self, id: &str) -> Result<FlowView, ApiProblem> {
         let batch = self.cluster.resolve_batch(id).await?;
         let BatchState { found, mut view, wanted, barriers, .. } =
             BatchState::of(self.cluster, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;

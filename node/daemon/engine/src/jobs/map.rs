@@ -69,7 +69,7 @@ fn job_id(text: &str) -> Result<BatchId, InvalidRequest> {
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Stores the head of a job, and returns its id. An agent and its submitter both do that.
-    pub(crate) async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
+    pub async fn begin_map_job(&self, id: &str, request: MapJobRequest) -> Result<TaskId, ApiProblem> {
         let agent = request.agent.map(|task| task.parse()).transpose();
         let agent = agent.map_err(|_| InvalidRequest::new("agent", "is not the id of a task"))?;
         let job = job_id(id)?;
@@ -97,7 +97,7 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// Stores a report, and returns the number of disks that have it.
-    pub(crate) async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
+    pub async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
         let job = job_id(id)?;
         let number = progress.number.max(1);
         let mut report = note(job, number, &progress);
@@ -120,7 +120,7 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// The facts of the job that `id` means.
-    pub(crate) async fn show_map_job(&self, id: &str) -> Result<MapJobView, ApiProblem> {
+    pub async fn show_map_job(&self, id: &str) -> Result<MapJobView, ApiProblem> {
         let batch = self.cluster.resolve_batch(id).await?;
         let state = BatchState::of(self.cluster, batch, TaskFilter::first(0, &[])).await?;
         let Some(job) = MapJob::of(self.cluster, &state).await? else {

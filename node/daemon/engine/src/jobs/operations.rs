@@ -16,25 +16,26 @@ const LIST_MAX: u32 = 200;
 const TASKS_DEFAULT: usize = 100;
 
 /// The operations on the jobs of a cluster.
-pub(crate) struct JobOperations<'a, N> {
+pub struct JobOperations<'a, N> {
     pub(super) cluster: &'a ClusterOperations<N>,
 }
 
 impl<'a, N> JobOperations<'a, N> {
-    pub(crate) const fn new(cluster: &'a ClusterOperations<N>) -> Self {
+    /// Creates the operations for the node of `cluster`.
+    pub const fn new(cluster: &'a ClusterOperations<N>) -> Self {
         Self { cluster }
     }
 }
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// The newest batches and flows.
-    pub(crate) async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
+    pub async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
         // The commands that a `map` has detached are part of its job.
         views(self.cluster, query, |view| view.parent_job().is_none()).await
     }
 
     /// The progress of the batch that `id` means, and some of its tasks.
-    pub(crate) async fn show_batch(&self, id: &str, query: BatchQuery) -> Result<BatchView, ApiProblem> {
+    pub async fn show_batch(&self, id: &str, query: BatchQuery) -> Result<BatchView, ApiProblem> {
         let limit = query.limit.unwrap_or(TASKS_DEFAULT);
         if !(1..=BATCH_TASKS_SHOWN_MAX).contains(&limit) {
             return Err(InvalidRequest::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
@@ -53,13 +54,13 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// Cancels the tasks that have not ended, of the batch that `id` means.
-    pub(crate) async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
+    pub async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
         let job = Job::load(self.cluster, self.last_run_of(id).await?).await?;
         job.cancel(self.cluster).await
     }
 
     /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended.
-    pub(crate) async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
+    pub async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
         let job = Job::load(self.cluster, self.last_run_of(id).await?).await?;
         job.retry(self.cluster, query.cancelled).await
     }

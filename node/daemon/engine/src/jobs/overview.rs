@@ -59,12 +59,12 @@ pub(super) fn sample(tasks: &[TaskId], count: usize) -> impl Iterator<Item = (Ta
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// The open jobs, or the last ended ones with all maps whose results wait; the newest first.
-    pub(crate) async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
+    pub async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
         Ok(self.find_jobs(ended, SearchDepth::Newest).await?.jobs)
     }
 
     /// The open jobs, and then the last ended ones.
-    pub(crate) async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
+    pub async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
         let mut overview = self.find_jobs(false, SearchDepth::All).await?;
         let ended = self.find_jobs(true, SearchDepth::All).await?;
 
@@ -228,7 +228,7 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// The ids of the tasks of the job that `id` means.
-    pub(crate) async fn job_tasks(&self, id: &str) -> Result<Vec<String>, ApiProblem> {
+    pub async fn job_tasks(&self, id: &str) -> Result<Vec<String>, ApiProblem> {
         let mut ids = Vec::new();
         for run in self.runs_of(self.cluster.resolve_batch(id).await?).await {
             ids.extend(Job::tasks_of(self.cluster, run).await?.iter().map(|(task, _)| task.to_string()));
@@ -237,7 +237,7 @@ impl<N: NodeApi> JobOperations<'_, N> {
     }
 
     /// The remarks about the first tasks of a batch. Tasks that cannot be read are left out.
-    pub(crate) async fn batch_remarks(&self, id: &str) -> Result<JobRemarks, ApiProblem> {
+    pub async fn batch_remarks(&self, id: &str) -> Result<JobRemarks, ApiProblem> {
         let filter = TaskFilter::first(rc_node_model::routes::BATCH_TASKS_SHOWN_MAX, Status::ALL);
         let BatchState { wanted, found, .. } =
             BatchState::of(self.cluster, self.cluster.resolve_batch(id).await?, filter).await?;

@@ -18,7 +18,7 @@ use rc_scheduler::{Status, TaskId};
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Retries a task that ended without a result, and the barriers before it. Returns its status after that.
-    pub(crate) async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
+    pub async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
         let report = self.cluster.node().task(task).await.ok();
         let job = match report.as_ref().and_then(|report| JobRef::of(report.spec.as_ref()?).map(task)) {
             Some(job) => MapJob::with_batch(self.cluster, job).await.ok().flatten(),

@@ -15,7 +15,7 @@ use rc_node_model::problem::ApiProblem;
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits a batch, as a whole or not at all.
-    pub(crate) async fn submit_batch(
+    pub async fn submit_batch(
         &self,
         request: BatchRequest,
         options: &SubmitOptions<'_>,

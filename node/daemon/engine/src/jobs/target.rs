@@ -29,7 +29,7 @@ impl<N: NodeApi> TargetLookup for NodeLookup<N> {
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Finds the job or the task that a text means.
-    pub(crate) async fn resolve_target(&self, text: &str) -> Result<TargetView, ApiProblem> {
+    pub async fn resolve_target(&self, text: &str) -> Result<TargetView, ApiProblem> {
         target::resolve(&mut NodeLookup(self.cluster.clone()), text, TargetScope::Task).await
     }
 }

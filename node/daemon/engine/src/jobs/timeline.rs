@@ -144,7 +144,7 @@ fn lanes_of(tasks: &[(TaskReport, usize)], now_ms: u64) -> BTreeMap<DeviceId, Ti
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// The timeline of the job that `id` means.
-    pub(crate) async fn job_timeline(&self, id: &str) -> Result<TimelineView, ApiProblem> {
+    pub async fn job_timeline(&self, id: &str) -> Result<TimelineView, ApiProblem> {
         let job = Job::load(self.cluster, self.cluster.resolve_batch(id).await?).await?;
         let view = &job.view;
         let mut unusual: BTreeSet<_> = job.reported_tasks().collect();

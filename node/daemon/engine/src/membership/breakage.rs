@@ -1,8 +1,8 @@
 //! Finds the schedules, services and secrets that a removal would break: it compares the devices that could run their
 //! tasks before and after. Offline devices count, because they may come back.
 
+use super::MembershipOperations;
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::listed_devices::ListedDevices;
 use crate::operations::registered;
@@ -102,9 +102,8 @@ impl RemovalEffect<'_> {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> MembershipOperations<'_, N> {
     /// The schedules, services and secrets that a removal would break.
-    #[doc(hidden)]
     pub async fn breakage(&self, query: &BreakageQuery) -> Result<Vec<BreakageView>, ApiProblem> {
         let effect = self.removal_effect(query).await?;
         let jobs = self.standing_jobs(&effect.names).await?;
@@ -112,11 +111,11 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     async fn removal_effect<'a>(&self, query: &'a BreakageQuery) -> Result<RemovalEffect<'a>, ApiProblem> {
-        let devices = ListedDevices::of(self).await?;
+        let devices = ListedDevices::of(self.cluster).await?;
         let gone = devices.ids(query.device.as_slice())?;
         let keeping =
             devices.ids(&Vec::from_iter(query.kept_on.iter().flat_map(|it| it.split(',')).map(String::from)))?;
-        let roles = self.node().registrar().map(|registrar| registrar.roles()).unwrap_or_default();
+        let roles = self.cluster.node().registrar().map(|registrar| registrar.roles()).unwrap_or_default();
         let mut before: Vec<_> = devices.peers.into_iter().filter_map(|peer| peer.record).collect();
         before.retain(|it| !matches!(roles.get(&it.device), Some((Some(MembershipRole::SubmitOnly), _))));
 
@@ -127,17 +126,17 @@ impl<N: NodeApi> ClusterOperations<N> {
                 record.capacity.permissions.extend(keeping.contains(&record.device).then(|| permission.clone()));
             }
         }
-        Ok(RemovalEffect { query, before, after, names: self.names_now().await })
+        Ok(RemovalEffect { query, before, after, names: self.cluster.names_now().await })
     }
 
     async fn standing_jobs(&self, names: &KnownDevices) -> Result<Vec<StandingJob>, ApiProblem> {
         let mut jobs = Vec::new();
-        for (name, entry) in self.catalog().list::<ScheduleKind>().await? {
+        for (name, entry) in self.cluster.catalog().list::<ScheduleKind>().await? {
             // Work that this device cannot convert now is broken already.
-            jobs.extend(self.scheduled_job(name, &self.catalog().payload(&entry).await?, names).await.ok());
+            jobs.extend(self.scheduled_job(name, &self.cluster.catalog().payload(&entry).await?, names).await.ok());
         }
-        for (name, entry) in self.catalog().list::<ServiceKind>().await? {
-            let template = self.catalog().payload(&entry).await?;
+        for (name, entry) in self.cluster.catalog().list::<ServiceKind>().await? {
+            let template = self.cluster.catalog().payload(&entry).await?;
             let tasks = Vec::from_iter(template.task(ReplicaId { service: &name, revision: 0, number: 0 }));
             jobs.push(StandingJob { kind: ServiceKind::NOUN, name, tasks, task_types: Vec::new() });
         }
@@ -153,7 +152,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     ) -> Result<StandingJob, ApiProblem> {
         let mut requests = scheduled_requests(&name, work)?;
         let task_types = requests.iter().map(|request| request.task_type().to_owned()).collect();
-        registered::resolve(self, &mut requests, &|error, _| error).await?;
+        registered::resolve(self.cluster, &mut requests, &|error, _| error).await?;
 
         let mut tasks = Vec::new();
         for mut request in requests {

@@ -1,10 +1,11 @@
 //! Decides who belongs to the cluster: invites devices, certifies the cluster, and removes or changes members.
 
+use super::MembershipOperations;
 use super::invitations::InvitationIssuer;
 use super::{MembershipError, MembershipRegistrar, PropagationStatus};
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
+use crate::secrets::SecretOperations;
 use rc_node_base::names::spaced;
 use rc_node_base::units::parse_duration;
 use rc_node_model::api::{DeviceNames, InvalidRequest};
@@ -37,15 +38,13 @@ pub enum MemberChange {
     SetRole,
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> MembershipOperations<'_, N> {
     /// The invitations of this device.
-    #[doc(hidden)]
     pub fn invitations(&self) -> Result<&InvitationIssuer, ApiProblem> {
-        self.node().invitations().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node invites nobody"))
+        self.cluster.node().invitations().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node invites nobody"))
     }
 
     /// Opens an invitation.
-    #[doc(hidden)]
     pub fn open_invitation(&self, request: InviteRequest) -> Result<InvitationReport, ApiProblem> {
         let devices = request.devices.unwrap_or(1);
         if !(1..=INVITED_MAX).contains(&devices) {
@@ -75,21 +74,19 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The text of a ticket for another device.
-    #[doc(hidden)]
     pub async fn ticket(&self) -> Result<String, ApiProblem> {
-        if let Some(invitations) = self.node().invitations()
-            && self.node().registrar().is_some_and(MembershipRegistrar::is_certified)
+        if let Some(invitations) = self.cluster.node().invitations()
+            && self.cluster.node().registrar().is_some_and(MembershipRegistrar::is_certified)
         {
             // The secret alone lets nobody in, but an invitation does.
             return Ok(invitations.invite(1, INVITATION_TIME_DEFAULT, MembershipRole::default(), None)?.ticket);
         }
-        Ok(self.node().invite().await?)
+        Ok(self.cluster.node().invite().await?)
     }
 
     /// Removes a device that is gone for good.
-    #[doc(hidden)]
     pub async fn forget_device(&self, device: &str) -> Result<ForgottenDevice, ApiProblem> {
-        let devices = ListedDevices::of(self).await?;
+        let devices = ListedDevices::of(self.cluster).await?;
         let peer = devices.find(device)?;
         let id = peer.id;
         let name = devices.name(peer.id);
@@ -102,21 +99,20 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(problem.hint("run `rc-node leave` on that device: it hands its tasks over first"));
         }
 
-        match self.node().registrar().filter(|registrar| registrar.is_certified()) {
+        match self.cluster.node().registrar().filter(|registrar| registrar.is_certified()) {
             Some(registrar) => {
                 let let_in = registrar.roles().into_iter().filter(|(_, (_, by))| *by == Some(id)).map(|(kept, _)| kept);
                 registrar.revoke(id, &let_in.collect(), None).await?;
             }
-            None => self.node().forget(id).await?,
+            None => self.cluster.node().forget(id).await?,
         }
 
         Ok(ForgottenDevice { id: id.to_string(), name })
     }
 
     /// Certifies the cluster, and returns its recovery phrase.
-    #[doc(hidden)]
     pub async fn certify(&self, request: CertifyRequest) -> Result<CertifiedView, ApiProblem> {
-        let devices = ListedDevices::of(self).await?;
+        let devices = ListedDevices::of(self.cluster).await?;
         let mut workers = devices.ids(&request.workers)?;
         let without = devices.ids(&request.without)?;
         // A phone leaves the house, and may be lost.
@@ -129,21 +125,20 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Changes a device of a certified cluster, and reports which others have heard of it.
-    #[doc(hidden)]
     pub async fn change_member(
         &self,
         device: &str,
         change: MemberChange,
         request: MemberChangeRequest,
     ) -> Result<MembershipUpdate, ApiProblem> {
-        let node = self.node().driver_handle();
+        let node = self.cluster.node().driver_handle();
         if let Some(node) = node
             && device.parse::<DeviceId>().is_err()
         {
             node.fetch_names(0, usize::MAX).await?;
         }
 
-        let devices = ListedDevices::of(self).await?;
+        let devices = ListedDevices::of(self.cluster).await?;
         // A device that was revoked is not listed any more, but has an id.
         let id = match device.parse() {
             Ok(id) => id,
@@ -174,7 +169,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let mut secrets = Vec::new();
         if matches!(change, MemberChange::Revoke) {
             // The device is revoked already, so an error must not become the answer.
-            let all = self.list_secrets().await.unwrap_or_default().into_iter();
+            let all = SecretOperations::new(self.cluster).list_secrets().await.unwrap_or_default().into_iter();
             secrets.extend(all.filter(|secret| secret.device_ids.contains(&id.to_string())).map(|secret| secret.name));
         }
 
@@ -190,7 +185,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     fn registrar(&self) -> Result<&MembershipRegistrar, ApiProblem> {
         let missing = || ApiProblem::new(ErrorCode::NoRoute, "this node cannot change the membership");
-        self.node().registrar().ok_or_else(missing)
+        self.cluster.node().registrar().ok_or_else(missing)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Starts the background tasks of the features.
 
 use crate::handle::NodeHandle;
+use crate::notifications::NotificationOperations;
 use crate::operations::ClusterOperations;
+use crate::schedules::ScheduleOperations;
 use rc_node_model::serve::ForwardRule;
 use tokio::task::JoinSet;
 
@@ -11,9 +13,9 @@ pub(super) fn spawn_runners(handle: &NodeHandle, ports: Vec<ForwardRule>) -> Joi
     let cluster = ClusterOperations::new(handle.detached());
     let mut runners = JoinSet::new();
 
-    runners.spawn(cluster.clone().run_schedules());
-    runners.spawn(cluster.clone().watch_jobs());
-    runners.spawn(cluster.clone().watch_devices());
+    runners.spawn(run_schedules(cluster.clone()));
+    runners.spawn(watch_jobs(cluster.clone()));
+    runners.spawn(watch_devices(cluster.clone()));
     runners.spawn(handle.notifier().clone().deliver(handle.detached()));
 
     runners.spawn(crate::services::keep_services(cluster.clone()));
@@ -29,4 +31,16 @@ pub(super) fn spawn_runners(handle: &NodeHandle, ports: Vec<ForwardRule>) -> Joi
     runners.spawn(crate::software::run(handle.detached()));
     runners.spawn(crate::volumes::run(handle.detached()));
     runners
+}
+
+async fn run_schedules(cluster: ClusterOperations<NodeHandle>) {
+    ScheduleOperations::new(&cluster).run_schedules().await;
+}
+
+async fn watch_jobs(cluster: ClusterOperations<NodeHandle>) {
+    NotificationOperations::new(&cluster).watch_jobs().await;
+}
+
+async fn watch_devices(cluster: ClusterOperations<NodeHandle>) {
+    NotificationOperations::new(&cluster).watch_devices().await;
 }

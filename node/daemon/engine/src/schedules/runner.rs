@@ -1,6 +1,7 @@
 //! Submits the tasks of schedules when they are due. Each device does this for the schedules that it stores, and the
 //! rules in `scheduler/src/schedule.rs` decide which of them acts.
 
+use super::ScheduleOperations;
 use super::log::{ScheduleLog, logs};
 use super::runs::{make_way, seen_runs, with_ends};
 use super::trouble::ScheduleHealth;
@@ -48,14 +49,13 @@ struct ScheduleRunner {
     known: HashMap<String, ScheduleProgress>,
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> ScheduleOperations<'_, N> {
     /// Submits the tasks of the schedules that this device stores, until the node stops.
     /// A second call for the same node waits until the first one has ended.
-    #[doc(hidden)]
-    pub async fn run_schedules(self) {
-        let _only_runner = self.schedule_signals().running.lock().await;
+    pub async fn run_schedules(&self) {
+        let _only_runner = self.cluster.schedule_signals().running.lock().await;
         let mut runner = ScheduleRunner::default();
-        while let Ok(here) = self.node().schedules().await {
+        while let Ok(here) = self.cluster.node().schedules().await {
             let now = clock::now();
             let now_ms = now.wall_ms;
             runner.since_ms = now_ms.saturating_sub(now.mono.since(here.since).as_ms()) + SETTLE_MS;
@@ -74,19 +74,19 @@ impl<N: NodeApi> ClusterOperations<N> {
                     continue;
                 };
                 let work = || Ok(ScheduleKind::read_payload(&report.payload)?);
-                let ticked = runner.tick(&self, schedule, &work, *turn, &mut logs).await;
+                let ticked = runner.tick(self.cluster, schedule, &work, *turn, &mut logs).await;
                 next_ms = next_ms.min(ticked.unwrap_or_else(|problem| {
                     tracing::warn!(schedule = schedule.name, error = %problem.detail, "cannot run a schedule now");
                     now_ms + PAUSE_MS_AGAIN
                 }));
             }
 
-            next_ms = next_ms.min(runner.look_for_trouble(&self, stored.into_values().collect()).await);
+            next_ms = next_ms.min(runner.look_for_trouble(self.cluster, stored.into_values().collect()).await);
             let pause_ms = next_ms.saturating_sub(clock::now().wall_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
             let until = clock::now().mono + TimeSpan::from_ms(pause_ms);
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(pause_ms)) => {}
-                () = self.schedule_signals().stored.notified() => {}
+                () = self.cluster.schedule_signals().stored.notified() => {}
             }
             if clock::now().mono.since(until) > OVERSLEPT {
                 // Lets the scheduler notice it, too, and begin a new incarnation.
@@ -121,9 +121,10 @@ impl ScheduleRunner {
                 let runs = seen_runs(cluster, spec, &log).await;
                 let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
                 let trouble = health.trouble();
-                let is_doubtful = trouble.is_some() && !health.is_running() && cluster.hears_nobody().await;
+                let is_doubtful =
+                    trouble.is_some() && !health.is_running() && ScheduleOperations::new(cluster).hears_nobody().await;
                 if !is_doubtful && (trouble.is_some() || health.has_recovered()) {
-                    cluster.schedule_trouble_seen(name, trouble.as_ref());
+                    ScheduleOperations::new(cluster).schedule_trouble_seen(name, trouble.as_ref());
                 }
 
                 known.look = (health.next_look_ms(), *stored_as);
@@ -157,8 +158,8 @@ impl ScheduleRunner {
         let known = self.known.entry(spec.id.clone()).or_default();
         if known.marked != schedule.stored_as
             && cluster.names().await.has_version(is_before_0_3)
-            && !cluster.hears_nobody().await
-            && cluster.complete_mark(schedule, &work()?).await.is_ok()
+            && !ScheduleOperations::new(cluster).hears_nobody().await
+            && ScheduleOperations::new(cluster).complete_mark(schedule, &work()?).await.is_ok()
         {
             known.marked = schedule.stored_as;
         }

@@ -1,5 +1,6 @@
 //! Lists, sets, shares and removes secrets, and approves the tasks that use them.
 
+use super::SecretOperations;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
@@ -109,7 +110,7 @@ pub(crate) async fn require_secrets<N: NodeApi>(
         return approve(tasks, first, |name, digest| Ok(stored.proof(name, digest))).map_err(placed);
     }
 
-    let node = cluster.secrets_node()?;
+    let node = secrets_node(cluster)?;
     secrets::catch_up(node).await;
     let vault = &node.secrets().vault;
     if approve(tasks, first, |name, digest| vault.approve(name, digest).ok_or_else(String::new)).is_ok() {
@@ -158,7 +159,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
     /// Begins a change for which the device `by` has asked.
     async fn begin(cluster: &'a ClusterOperations<N>, name: &'a str, by: DeviceId) -> Result<Self, ApiProblem> {
         check_name(name).map_err(invalid("name"))?;
-        let node = cluster.secrets_node()?;
+        let node = secrets_node(cluster)?;
         if !trust(node)(by) || !trust(node)(node.secrets().identity().key().id()) {
             return Err(not_changed("only members and workers may change secrets".to_owned()));
         }
@@ -289,34 +290,28 @@ async fn announce(node: &NodeHandle, head: &SecretHead, older: Option<&SecretHea
     join_all(devices.into_iter().map(tell)).await;
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
-    fn secrets_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no secrets"))
-    }
-
+impl<N: NodeApi> SecretOperations<'_, N> {
     async fn devices_named(&self, request: &SecretRequest) -> Result<Vec<DeviceId>, ApiProblem> {
-        let names = self.names_now().await;
+        let names = self.cluster.names_now().await;
         request.devices.iter().map(|text| names.find(text).map_err(invalid("devices"))).collect()
     }
 
     /// The cluster's secrets by name.
-    #[doc(hidden)]
     pub async fn list_secrets(&self) -> Result<Vec<SecretView>, ApiProblem> {
-        let node = self.secrets_node()?;
+        let node = secrets_node(self.cluster)?;
         let known = secrets::look(node).await?;
         let peers = node.peers().await?;
-        let names = self.names().await;
+        let names = self.cluster.names().await;
         Ok(known.present().map(|head| view(head, &peers, &names)).collect())
     }
 
     /// Seals a value to devices.
-    #[doc(hidden)]
     pub async fn set_secret(&self, name: &str, request: SecretRequest) -> Result<SecretView, ApiProblem> {
         let value = request.bytes().map_err(invalid("value"))?;
         let named = self.devices_named(&request).await?;
-        let secrets = self.secrets_node()?.secrets();
+        let secrets = secrets_node(self.cluster)?.secrets();
         let _changing = secrets.changing.lock().await;
-        let change = SecretChange::begin(self, name, secrets.identity().key().id()).await?;
+        let change = SecretChange::begin(self.cluster, name, secrets.identity().key().id()).await?;
         let is_new = change.known.get(name).is_err();
         if is_new && change.known.present().count() >= SECRETS_MAX {
             return Err(invalid("name")(format!("is one secret too many; the limit is {SECRETS_MAX}")));
@@ -333,16 +328,15 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Seals the present value to further devices. A device that does not have the value asks one that does.
-    #[doc(hidden)]
     pub async fn share_secret(&self, name: &str, request: SecretRequest) -> Result<SecretView, ApiProblem> {
-        let node = self.secrets_node()?;
+        let node = secrets_node(self.cluster)?;
         let devices = self.devices_named(&request).await?;
         if devices.is_empty() || request.value.is_some() || request.value_base64.is_some() {
             return Err(invalid("devices")("must name a device, and no value goes with it".to_owned()));
         }
 
         let me = node.secrets().identity().key().id();
-        let change = SecretChange::begin(self, name, me).await?;
+        let change = SecretChange::begin(self.cluster, name, me).await?;
         let readers = &change.known.get(name)?.audience.readers;
         if node.secrets().vault.value(name).is_some() {
             return self.share_for(me, name, &devices, request.force).await;
@@ -373,9 +367,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         devices: &[DeviceId],
         force: bool,
     ) -> Result<SecretView, ApiProblem> {
-        let secrets = self.secrets_node()?.secrets();
+        let secrets = secrets_node(self.cluster)?.secrets();
         let _changing = secrets.changing.lock().await;
-        let change = SecretChange::begin(self, name, by).await?;
+        let change = SecretChange::begin(self.cluster, name, by).await?;
         let value = secrets.vault.value(name).ok_or_else(|| not_changed(format!("the device does not have {name}")))?;
         let audience = change.remaining.clone().with(&change.members, devices, force);
         change.store(SecretEdit::Share(devices), audience.map_err(invalid("devices"))?, &value).await
@@ -383,7 +377,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Seals the value that counts to the devices that were chosen on the other side of a split.
     pub(crate) async fn merge_secret(&self, rival: &SecretVersion) -> Result<(), ApiProblem> {
-        let secrets = self.secrets_node()?.secrets();
+        let secrets = secrets_node(self.cluster)?.secrets();
         let name = &rival.head.name;
         let _changing = secrets.changing.lock().await;
         if secrets.vault.merged_audience(rival).is_none() {
@@ -391,7 +385,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         // Another device may have merged it, which this look finds out.
-        let change = SecretChange::begin(self, name, secrets.identity().key().id()).await?;
+        let change = SecretChange::begin(self.cluster, name, secrets.identity().key().id()).await?;
         let Some(((audience, stamps), value)) = secrets.vault.merged_audience(rival).zip(secrets.vault.value(name))
         else {
             return Ok(());
@@ -402,11 +396,10 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Removes a secret, and returns it as it was.
-    #[doc(hidden)]
     pub async fn remove_secret(&self, name: &str) -> Result<SecretView, ApiProblem> {
-        let node = self.secrets_node()?;
+        let node = secrets_node(self.cluster)?;
         let _changing = node.secrets().changing.lock().await;
-        let change = SecretChange::begin(self, name, node.secrets().identity().key().id()).await?;
+        let change = SecretChange::begin(self.cluster, name, node.secrets().identity().key().id()).await?;
         let mut view = view(change.known.get(name)?, &node.peers().await?, &change.names);
         view.stopped_schedules =
             change.store(SecretEdit::Replace, SecretAudience::default(), &[]).await?.stopped_schedules;
@@ -422,4 +415,8 @@ async fn service_approvals<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result
         approvals.extend(spec.as_ref().and_then(TaskApproval::of));
     }
     Ok(approvals)
+}
+
+fn secrets_node<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<&NodeHandle, ApiProblem> {
+    cluster.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no secrets"))
 }

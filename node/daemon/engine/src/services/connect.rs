@@ -1,6 +1,7 @@
 //! Carries the connections of commands to the services that they name in `connect`.
 
 use super::ServiceEntry;
+use super::ServiceOperations;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
@@ -18,7 +19,13 @@ use tokio_util::sync::CancellationToken;
 #[async_trait]
 impl ServiceConnector for NodeHandle {
     async fn port(&self, service: &str) -> Option<u16> {
-        ClusterOperations::new(self.clone()).service_named(service).await.ok()?.metadata.options.port
+        ServiceOperations::new(&ClusterOperations::new(self.clone()))
+            .service_named(service)
+            .await
+            .ok()?
+            .metadata
+            .options
+            .port
     }
 
     async fn forward(&self, listener: ServiceListener, service: &str, ended: CancellationToken) {

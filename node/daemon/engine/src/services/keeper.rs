@@ -1,11 +1,14 @@
 //! Carries out the steps of `rc_scheduler::service` and `rc_scheduler::catalog`, keeps the files of services on the devices
 //! that could run them, and reports services in trouble. Sleeps while nothing changes.
 
+use super::ServiceOperations;
 use super::driver::{KeptService, KeptServices};
 use super::publish::ServicePublisher;
 use crate::handle::NodeHandle;
+use crate::notifications::NotificationOperations;
 use crate::operations::ClusterOperations;
 use crate::operations::task_output::output_tail;
+use crate::schedules::ScheduleOperations;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;
 use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
@@ -124,8 +127,10 @@ async fn merge(cluster: &ClusterOperations<NodeHandle>, newest: TaskId) -> Resul
     let spec = cluster.node().task(newest).await?.spec.ok_or(DriverError::NotFound)?;
     let (name, _) = version_of(newest, &spec.task_type, &spec.extra).ok_or(DriverError::NotFound)?;
     match spec.task_type.as_str() {
-        ServiceKind::TASK_TYPE => cluster.change_service(&name, EntryEdit::Merge, None).await.map(drop),
-        SCHEDULE_KEPT_AS => cluster.merge_schedule(&name).await,
+        ServiceKind::TASK_TYPE => {
+            ServiceOperations::new(cluster).change_service(&name, EntryEdit::Merge, None).await.map(drop)
+        }
+        SCHEDULE_KEPT_AS => ScheduleOperations::new(cluster).merge_schedule(&name).await,
         // The other kinds have no setting.
         _ => Ok(()),
     }
@@ -267,7 +272,7 @@ impl ServiceKeeper {
         if is_steady && is_open && self.has_come(since + STEADY_TIME) {
             notifier.end(&key, &format!("the service {name} is well again"));
         } else if !is_steady && !is_open && self.has_come(since + DOWN_TIME) {
-            if cluster.report_missed_device(name).await {
+            if NotificationOperations::new(cluster).report_missed_device(name).await {
                 // The service gets a message of its own if it stays down after the device has returned.
                 self.states.insert(name.clone(), (false, Instant::now()));
                 self.has_come(Instant::now() + DOWN_TIME);

@@ -1,5 +1,6 @@
 //! Opens the ports of this device that lead to services: for a client, and for the owner's settings.
 
+use super::ServiceOperations;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
@@ -32,9 +33,8 @@ fn open(node: &NodeHandle, service: &str, address: SocketAddr) -> Result<OpenPor
     Ok((address, Box::pin(node.forwarder().clone().forward(listener, service.into(), Arc::new(node.detached())))))
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> ServiceOperations<'_, N> {
     /// Opens a port that leads to a service; by default its own port on the loopback.
-    #[doc(hidden)]
     pub async fn forward(&self, name: &str, listen: Option<SocketAddr>) -> Result<OpenPort, ApiProblem> {
         let service = self.service_named(name).await?;
         let node = self.serving_node()?;
@@ -55,7 +55,7 @@ pub(crate) async fn keep_port(node: NodeHandle, rule: ForwardRule) {
     loop {
         let opened = match rule.listen {
             Some(address) => open(&node, service, address),
-            None => cluster.forward(service, None).await,
+            None => ServiceOperations::new(&cluster).forward(service, None).await,
         };
         match opened {
             Ok((address, serving)) => {

@@ -1,5 +1,6 @@
 //! Checks the request for a service, and makes the task of its replicas.
 
+use super::ServiceOperations;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};
@@ -198,7 +199,7 @@ pub(super) async fn of<N: NodeApi>(
         crash_limit: 0,
     };
 
-    cluster.serving_node()?.finish_replica(&mut task).await?;
+    ServiceOperations::new(cluster).serving_node()?.finish_replica(&mut task).await?;
     let mut what = input(Some(&task.spec), &task.payload, 1).unwrap_or_default();
     shorten(std::iter::once(&mut what), &[]);
     Ok((ReplicaTemplate::new(&task)?, what))

@@ -1,5 +1,6 @@
 //! Describes a service and its replicas for people.
 
+use super::ServiceOperations;
 use super::driver::SeenReplica;
 use super::publish::ServiceNotes;
 use crate::handle::NodeApi;
@@ -142,7 +143,8 @@ async fn earlier_attempt<N: NodeApi>(node: &N, task: TaskId, names: &(dyn Device
 
 /// Whether a service may only run on devices that have left. Its replicas then fail at once, and none is there to ask.
 async fn is_deserted<N: NodeApi>(cluster: &ClusterOperations<N>, name: &str) -> Option<bool> {
-    let template = cluster.catalog().payload(&cluster.service_named(name).await.ok()?).await.ok()?;
+    let template =
+        cluster.catalog().payload(&ServiceOperations::new(cluster).service_named(name).await.ok()?).await.ok()?;
     let only = template.spec()?.requirements.only_devices;
     let peers = cluster.node().peers().await.ok()?;
     Some(!only.is_empty() && !peers.iter().any(|peer| only.contains(&peer.id)))

@@ -10,6 +10,7 @@ use super::wire::{LockRef, SoftwareFailure};
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::guests::trust;
+use crate::volumes::VolumeOperations;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use rc_node_model::catalog::{CatalogEntry, CatalogKind, LockKind, LockRecord, NewEntry};
@@ -203,7 +204,7 @@ pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, B
     }
 
     let catalog = LockCatalog::list(node).await?;
-    let garbage = match timeout(LOAD_TIME_MAX, Box::pin(cluster.locks_of_revisions())).await {
+    let garbage = match timeout(LOAD_TIME_MAX, Box::pin(VolumeOperations::new(&cluster).locks_of_revisions())).await {
         Ok(Some(needed_ids)) => catalog.garbage(clock::now().wall_ms, &needed_ids),
         _ => catalog.outdated,
     };

@@ -2,6 +2,7 @@
 
 mod list;
 
+use super::SoftwareOperations;
 use super::locks::{self, KnownLocks, LockCatalog, StoredLock};
 use super::peers;
 use super::sources::ask_sources;
@@ -258,13 +259,15 @@ fn find<'a>(catalog: &'a LockCatalog, text: &str) -> Result<Vec<&'a StoredLock>,
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> SoftwareOperations<'_, N> {
     fn software_node(&self) -> Result<&NodeHandle, ApiProblem> {
-        self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no software"))
+        self.cluster
+            .node()
+            .driver_handle()
+            .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no software"))
     }
 
     /// Chooses the versions for a request, unless that was done before.
-    #[doc(hidden)]
     pub async fn resolve_software(&self, with: &[String], needs_gpu: bool) -> Result<SoftwareView, ApiProblem> {
         let node = self.software_node()?;
         let request = SoftwareRequest::parse(with).map_err(|error| InvalidRequest::new("with", error.to_string()))?;
@@ -281,7 +284,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Chooses the newest versions for the new tasks of a request.
-    #[doc(hidden)]
     pub async fn update_software(&self, text: &str) -> Result<SoftwareUpdated, ApiProblem> {
         let node = self.software_node()?;
         let catalog = LockCatalog::list(node).await?;
@@ -298,7 +300,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Forgets versions, and deletes their files on the devices that are online. Open tasks get them again.
-    #[doc(hidden)]
     pub async fn remove_software(&self, text: &str) -> Result<SoftwareView, ApiProblem> {
         let node = self.software_node()?;
         if !trust(node)(node.software().me()) {

@@ -1,5 +1,6 @@
 //! Lists and prunes the blob stores of all devices.
 
+use super::StoreOperations;
 use super::{StoreAnswer, StoreExchange, StoreFailure, StoreRequest};
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
@@ -85,24 +86,22 @@ impl<'a> StoreRounds<'a> {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> StoreOperations<'_, N> {
     /// The use of each device's store, and its largest blobs.
-    #[doc(hidden)]
     pub async fn list_stores(&self, query: StoresQuery) -> Result<StoresView, ApiProblem> {
         let limit = query.limit.unwrap_or(HOLDINGS_DEFAULT);
         if limit > HOLDINGS_LISTED_MAX {
             return Err(InvalidRequest::new("limit", format!("must be 0 to {HOLDINGS_LISTED_MAX}")).into());
         }
-        let mut rounds = StoreRounds::begin(self).await?;
+        let mut rounds = StoreRounds::begin(self.cluster).await?;
         let answers = rounds.ask(&StoreRequest::List { limit }).await;
         Ok(rounds.view(answers, |_, answer| answer.store))
     }
 
     /// Drops cached data and the inputs of ended tasks on every device that is online.
-    #[doc(hidden)]
     pub async fn prune_stores(&self, query: PruneQuery) -> Result<StoresView, ApiProblem> {
         tokio::time::sleep(END_SPREAD_TIME).await;
-        let mut rounds = StoreRounds::begin(self).await?;
+        let mut rounds = StoreRounds::begin(self.cluster).await?;
         let request = if query.dry_run { StoreRequest::List { limit: 0 } } else { StoreRequest::Prune };
         let answers = rounds.ask(&request).await;
         Ok(rounds.view(answers, |_, StoreAnswer { store, .. }| StoreView {

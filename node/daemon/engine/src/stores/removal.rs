@@ -1,11 +1,11 @@
 //! Removes the files of ended tasks from all devices (rule 31k): first asks whether an open task needs them, then lets
 //! each device note the removal in its records, and last deletes cached copies.
 
+use super::StoreOperations;
 use super::operations::StoreRounds;
 use super::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_tasks};
 use crate::handle::NodeApi;
 use crate::jobs::{JobOperations, JobRemoval, refusal, still_open};
-use crate::operations::ClusterOperations;
 use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
@@ -57,26 +57,25 @@ impl RemovalPlan {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> StoreOperations<'_, N> {
     /// Removes the files of the tasks and batches that `ids` name: of all, or of none if one of them is still needed.
-    #[doc(hidden)]
     pub async fn remove_files(&self, ids: &[String]) -> Result<RemovedView, ApiProblem> {
         if !(1..=IDS_MAX).contains(&ids.len()) {
             return Err(InvalidRequest::new("ids", format!("must have 1 to {IDS_MAX} entries")).into());
         }
 
-        let mut rounds = StoreRounds::begin(self).await?;
+        let mut rounds = StoreRounds::begin(self.cluster).await?;
         let mut view = RemovedView::default();
         let mut removal = JobRemoval::default();
         for text in ids {
-            view.ids.push(JobOperations::new(self).add_to_removal(text, &mut removal).await?.to_string());
+            view.ids.push(JobOperations::new(self.cluster).add_to_removal(text, &mut removal).await?.to_string());
         }
         view.unknown_tasks = removal.unknown_tasks;
 
         let mut plan = RemovalPlan::of(&mut rounds, &(&removal.tasks | &removal.internal)).await;
         if !rounds.is_complete() {
             // Devices with an older version can only list their tasks.
-            for open in self.open_tasks().await? {
+            for open in self.cluster.open_tasks().await? {
                 plan.needs.used.extend(open.spec.iter().flat_map(used_tasks).map(|used| (used, open.id)));
             }
         }
@@ -87,7 +86,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             rounds.ask(&StoreRequest::Remove { tasks: tasks.to_vec() }).await;
         }
 
-        removal.release_holds(self).await;
+        removal.release_holds(self.cluster).await;
 
         let mut shared = BTreeMap::<_, u64>::new();
         for blobs in Vec::from_iter(plan.files.into_keys()).chunks(BLOBS_PER_REQUEST) {

@@ -9,6 +9,7 @@ use crate::operations::known_devices::KnownDevices;
 use crate::operations::registered;
 use crate::secrets::operations::require_secrets;
 use crate::software::operations::{ChosenLocks, require_software};
+use crate::volumes::VolumeOperations;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest};
 use rc_node_model::conventions::is_followed;
@@ -56,7 +57,7 @@ pub(crate) async fn convert_part<N: NodeApi>(
     super::hardware::require_access(cluster, &mut tasks).await;
     super::hardware::require_shell(cluster, &mut tasks).await;
     check_dependencies_exist(cluster, &tasks, at).await?;
-    cluster.check_volumes(&tasks, at).await?;
+    VolumeOperations::new(cluster).check_volumes(&tasks, at).await?;
     check_connections(cluster, &tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
     add_programs_version(cluster, &mut tasks);

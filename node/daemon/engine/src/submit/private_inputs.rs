@@ -1,9 +1,9 @@
 //! Stores the content of private commands as blobs before they become tasks, because guests can read every payload.
 //! Only a certified cluster can have guests.
 
+use super::TaskSubmitter;
 use super::convert::convert;
 use crate::handle::NodeApi;
-use crate::operations::ClusterOperations;
 use crate::operations::earlier_releases::exist;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest, TaskRequests, parse_tasks};
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// Gives converted tasks the form in which they are submitted, for example their positions in a batch.
 type FinalForm<'a> = &'a (dyn Fn(Vec<NewTask>) -> Vec<NewTask> + Sync);
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> TaskSubmitter<'_, N> {
     /// Moves the private content of requests into blobs.
     ///
     /// That changes the id of a task with a key. If the cluster already has the task with its content in the payload,
@@ -42,11 +42,11 @@ impl<N: NodeApi> ClusterOperations<N> {
             let mut plain = requests.clone();
             plain.iter_mut().for_each(remove_private_names);
             // An error is ignored here, and so needs no index. It is reported when the requests are submitted.
-            if let Ok(tasks) = Box::pin(convert(self, plain.clone(), &|error, _| error)).await {
+            if let Ok(tasks) = Box::pin(convert(self.cluster, plain.clone(), &|error, _| error)).await {
                 let mut tasks = form(tasks);
                 // The first private task decides for all. The tasks before it stay, because its id may depend on theirs.
                 tasks.truncate(first + 1);
-                if exist(self, tasks).await.last() == Some(&true) {
+                if exist(self.cluster, tasks).await.last() == Some(&true) {
                     *requests = plain;
                     return Ok(());
                 }
@@ -76,7 +76,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// The blob store, if the cluster is certified.
     fn private_store(&self) -> Option<&BlobRepository> {
-        if self.node().registrar()?.roles().is_empty() { None } else { self.node().blobs() }
+        if self.cluster.node().registrar()?.roles().is_empty() { None } else { self.cluster.node().blobs() }
     }
 }
 

@@ -1,11 +1,13 @@
 //! Lists, moves, restores and removes volumes, and checks the tasks that name one.
 
+use super::VolumeOperations;
 use super::{VolumeAuthor, named_volumes, trouble_key};
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
 use crate::schedules::scheduled_requests;
+use crate::services::ServiceOperations;
 use rc_node_base::names::composed;
 use rc_node_model::api::{InvalidRequest, VolumeMoveRequest, VolumeRestoreRequest, VolumeView};
 use rc_node_model::catalog::ScheduleKind;
@@ -34,13 +36,14 @@ impl std::fmt::Display for StandingUser {
     }
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> VolumeOperations<'_, N> {
     async fn volume_node(&self) -> Result<&NodeHandle, ApiProblem> {
         let node = self
+            .cluster
             .node()
             .driver_handle()
             .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no volumes"))?;
-        if self.is_of_guest(None).await? {
+        if self.cluster.is_of_guest(None).await? {
             return Err(ApiProblem::volume_refused(
                 "this device is a guest, and guests have no part in volumes".to_owned(),
             ));
@@ -64,9 +67,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             let Some(name) = volume_permission(&task.spec).and_then(|name| name.strip_prefix(VOLUME_PREFIX)) else {
                 continue;
             };
-            let Some(node) = self.node().driver_handle() else { continue };
+            let Some(node) = self.cluster.node().driver_handle() else { continue };
             let refused = |field, why: &str| Err(at(InvalidRequest::new(field, why), index).into());
-            if names.is_none() && self.is_of_guest(None).await? {
+            if names.is_none() && self.cluster.is_of_guest(None).await? {
                 return refused("payload.volume", "cannot be set: this device is a guest");
             }
 
@@ -89,12 +92,12 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Creates the volumes of a service or a schedule, and stores their settings.
     pub(crate) async fn declare_standing(&self, user: StandingUser, tasks: &[NewTask]) -> Result<(), ApiProblem> {
-        let Some(node) = self.node().driver_handle() else { return Ok(()) };
+        let Some(node) = self.cluster.node().driver_handle() else { return Ok(()) };
         for (name, task) in named_volumes(tasks) {
             let users = self.standing_users(&name).await?;
             for other in &users {
                 if let (StandingUser::Schedule(_), StandingUser::Service(service)) = (&user, other)
-                    && self.show_service(service).await?.replicas > 0
+                    && ServiceOperations::new(self.cluster).show_service(service).await?.replicas > 0
                 {
                     let why = format!("the {other} has the volume {name}, so no run of this schedule would get it");
                     return Err(ApiProblem::volume_refused(why)
@@ -109,49 +112,46 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The cluster's volumes by name.
-    #[doc(hidden)]
     pub async fn list_volumes(&self) -> Result<Vec<VolumeView>, ApiProblem> {
         let node = self.volume_node().await?;
-        Ok(node.volumes().list(&node.volume_host(), &self.names().await, true).await)
+        Ok(node.volumes().list(&node.volume_host(), &self.cluster.names().await, true).await)
     }
 
     /// The same without a question to devices that have none; nothing for a guest.
     pub(crate) async fn known_volumes(&self) -> Vec<VolumeView> {
         let Ok(node) = self.volume_node().await else { return Vec::new() };
-        node.volumes().list(&node.volume_host(), &self.names().await, cfg!(windows)).await
+        node.volumes().list(&node.volume_host(), &self.cluster.names().await, cfg!(windows)).await
     }
 
     /// A volume with its snapshots.
-    #[doc(hidden)]
     pub async fn show_volume(&self, name: &str) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
-        node.volumes().show(&node.volume_host(), &self.names().await, &composed(name)).await
+        node.volumes().show(&node.volume_host(), &self.cluster.names().await, &composed(name)).await
     }
 
     /// Makes a snapshot of a volume, unless nothing has changed.
-    #[doc(hidden)]
     pub async fn snapshot_volume(&self, name: &str) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
-        node.volumes().snapshot_now(&node.volume_host(), &self.names().await, &composed(name)).await?;
+        node.volumes().snapshot_now(&node.volume_host(), &self.cluster.names().await, &composed(name)).await?;
         self.show_volume(name).await
     }
 
     /// Moves a volume, and waits until it has arrived.
-    #[doc(hidden)]
     pub async fn move_volume(&self, name: &str, request: VolumeMoveRequest) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
-        let to = ListedDevices::of(self).await?.find(&request.device)?.id;
+        let to = ListedDevices::of(self.cluster).await?.find(&request.device)?.id;
         let view = self.show_volume(name).await?;
         if view.used_by.is_none() && self.standing_users(&view.name).await?.is_empty() {
             node.volumes().forget_needs(&node.volume_host(), &view.name).await;
         }
 
-        node.volumes().move_to(&node.volume_host(), &self.names().await, &composed(name), to, request.force).await?;
+        node.volumes()
+            .move_to(&node.volume_host(), &self.cluster.names().await, &composed(name), to, request.force)
+            .await?;
         self.show_volume(name).await
     }
 
     /// Replaces the files of a volume with those of a snapshot or of a stored directory.
-    #[doc(hidden)]
     pub async fn restore_volume(&self, name: &str, request: VolumeRestoreRequest) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
         let name = checked_name(name).map_err(|why| InvalidRequest::new("name", why))?;
@@ -166,8 +166,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             _ => return Err(InvalidRequest::new("snapshot", "give `snapshot` or `blob`, and not both").into()),
         };
 
-        let restored =
-            ClusterOperations::new(node.detached()).restore_with(name.clone(), source, request.revision).await?;
+        let restored = VolumeOperations::new(&ClusterOperations::new(node.detached()))
+            .restore_with(name.clone(), source, request.revision)
+            .await?;
         let mut view = self.show_volume(&name).await?;
         view.revision_restored = restored;
         Ok(view)
@@ -189,7 +190,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Removes a volume, or a snapshot of it that was set aside. Returns the volume as it was.
-    #[doc(hidden)]
     pub async fn remove_volume(&self, name: &str, snapshot: Option<u64>) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
         let view = self.show_volume(name).await?;
@@ -212,8 +212,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     pub(super) async fn standing_users(&self, volume: &str) -> Result<Vec<StandingUser>, ApiProblem> {
         let mut users = Vec::new();
-        for (name, entry) in self.catalog().list::<ServiceKind>().await? {
-            let spec = self.catalog().payload(&entry).await?.spec();
+        for (name, entry) in self.cluster.catalog().list::<ServiceKind>().await? {
+            let spec = self.cluster.catalog().payload(&entry).await?.spec();
             if spec
                 .as_ref()
                 .and_then(volume_permission)
@@ -223,8 +223,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
         }
 
-        for (name, entry) in self.catalog().list::<ScheduleKind>().await? {
-            let tasks = scheduled_requests(&name, &self.catalog().payload(&entry).await?).unwrap_or_default();
+        for (name, entry) in self.cluster.catalog().list::<ScheduleKind>().await? {
+            let tasks = scheduled_requests(&name, &self.cluster.catalog().payload(&entry).await?).unwrap_or_default();
             let mut used =
                 tasks.iter().filter_map(|task| VolumeUse::of(&CommandPayload::decode(task.payload.get().as_bytes())));
             if used.any(|it| it.name == volume) {

@@ -2,8 +2,10 @@
 //!
 //! A revision is a list of all blobs that the definition needs, followed by the definition as JSON.
 
+use super::VolumeOperations;
 use crate::handle::NodeHandle;
-use crate::operations::ClusterOperations;
+use crate::schedules::ScheduleOperations;
+use crate::services::ServiceOperations;
 use rc_node_model::api::{ScheduledWork, VolumeStatus};
 use rc_node_model::capabilities::{HERE_CAPABILITY, PARTS_CAPABILITY};
 use rc_node_model::catalog::ScheduleKind;
@@ -60,25 +62,25 @@ impl StoredRevision {
     }
 }
 
-impl ClusterOperations<NodeHandle> {
+impl VolumeOperations<'_, NodeHandle> {
     /// Stores the revision of the replica with the key `label`, or else of the schedule that keeps its folder in a volume.
     pub(super) async fn store_revision(&self, volume: &str, label: &str) -> Option<BlobRef> {
         let (revision, named) = if let Some(id) = ReplicaId::parse(label) {
-            let mut versions = self.catalog().versions::<ServiceKind>().await.ok()?.into_iter();
+            let mut versions = self.cluster.catalog().versions::<ServiceKind>().await.ok()?.into_iter();
             let entry = versions.find(|it| it.name == id.service && it.metadata.revision == id.revision)?;
-            let template = self.catalog().payload(&entry).await.ok()?;
+            let template = self.cluster.catalog().payload(&entry).await.ok()?;
             let spec = entry.metadata;
             let revision =
                 ServiceRevision { what: spec.what, options: spec.options, before_0_3: spec.before_0_3, template };
             (StoredRevision::Service(entry.name, revision), entry.blobs)
         } else {
-            let entry = self.catalog().list::<ScheduleKind>().await.ok()?.remove(volume)?;
-            let work = self.catalog().payload(&entry).await.ok()?;
+            let entry = self.cluster.catalog().list::<ScheduleKind>().await.ok()?.remove(volume)?;
+            let work = self.cluster.catalog().payload(&entry).await.ok()?;
             let revision = ScheduleRevision { what: entry.metadata.what, work, blobs: entry.blobs.clone() };
             (StoredRevision::Schedule(entry.name, revision), entry.blobs)
         };
 
-        let blobs = NodeHandle::blobs(self.node());
+        let blobs = NodeHandle::blobs(self.cluster.node());
         let mut members = BTreeSet::new();
         for blob in named {
             members.insert(blobs.here(&blob.hash)?);
@@ -89,7 +91,7 @@ impl ClusterOperations<NodeHandle> {
     }
 
     async fn load_revision(&self, blob: BlobRef) -> Option<StoredRevision> {
-        let blobs = NodeHandle::blobs(self.node());
+        let blobs = NodeHandle::blobs(self.cluster.node());
         let bytes =
             blobs.load(blobs.ensure_for_task(blob.hash, None).await.ok()?, blobs.payload_bytes_max()).await.ok()?;
         let mut rest = &bytes[..];
@@ -100,10 +102,10 @@ impl ClusterOperations<NodeHandle> {
     /// The ids of the locks that services have, or get back with a snapshot; `None` if a revision cannot be read now.
     pub(crate) async fn locks_of_revisions(&self) -> Option<BTreeSet<String>> {
         let mut templates = Vec::new();
-        for entry in self.catalog().versions::<ServiceKind>().await.ok()? {
-            templates.push(self.catalog().payload(&entry).await.ok()?);
+        for entry in self.cluster.catalog().versions::<ServiceKind>().await.ok()? {
+            templates.push(self.cluster.catalog().payload(&entry).await.ok()?);
         }
-        for blob in self.node().volumes().revisions() {
+        for blob in self.cluster.node().volumes().revisions() {
             if let StoredRevision::Service(_, revision) = self.load_revision(blob).await? {
                 templates.push(revision.template);
             }
@@ -116,25 +118,26 @@ impl ClusterOperations<NodeHandle> {
     /// Replaces the files of a volume. Its service or schedule returns to `revision` if that is `wanted`, or by default if
     /// it belongs to the files. Returns whether it has, if it had another one.
     pub(super) async fn restore_with(
-        self,
+        &self,
         volume: String,
         (root, revision): (BlobRef, Option<BlobRef>),
         wanted: Option<bool>,
     ) -> Result<Option<bool>, ApiProblem> {
+        let cluster = self.cluster.clone();
         // A client that leaves must not leave the service stopped.
         let restored = tokio::spawn(async move {
-            let node = self.node();
-            let names = self.names().await;
+            let node = cluster.node();
+            let names = cluster.names().await;
             let host = node.volume_host();
             let files = node.volumes().restore(&host, &names, &volume, root);
             let _pin = NodeHandle::blobs(node).pin(revision.map(|blob| blob.hash));
-            match self.revision_to_restore(&volume, revision, wanted).await? {
+            match VolumeOperations::new(&cluster).revision_to_restore(&volume, revision, wanted).await? {
                 Some((_, false)) => files.await.map(|()| Some(false)),
                 Some((StoredRevision::Service(name, it), _)) => {
-                    self.revert_service(&name, it, files).await.map(|()| Some(true))
+                    ServiceOperations::new(&cluster).revert_service(&name, it, files).await.map(|()| Some(true))
                 }
                 Some((StoredRevision::Schedule(name, it), _)) => {
-                    self.revert_schedule(&name, it, files).await.map(|()| Some(true))
+                    ScheduleOperations::new(&cluster).revert_schedule(&name, it, files).await.map(|()| Some(true))
                 }
                 None => files.await.map(|()| None),
             }
@@ -168,7 +171,7 @@ impl ClusterOperations<NodeHandle> {
         }
         let returns = wanted.unwrap_or_else(|| revision.belongs_to_files());
         if returns {
-            NodeHandle::blobs(self.node()).ensure_with_members(blob.hash, None).await.map_err(|_| gone())?;
+            NodeHandle::blobs(self.cluster.node()).ensure_with_members(blob.hash, None).await.map_err(|_| gone())?;
         }
         Ok(Some((revision, returns)))
     }
@@ -176,10 +179,11 @@ impl ClusterOperations<NodeHandle> {
     async fn is_current(&self, revision: &StoredRevision) -> Result<bool, ApiProblem> {
         Ok(match revision {
             StoredRevision::Service(name, revision) => {
-                self.catalog().payload(&self.service_named(name).await?).await? == revision.template
+                self.cluster.catalog().payload(&ServiceOperations::new(self.cluster).service_named(name).await?).await?
+                    == revision.template
             }
             StoredRevision::Schedule(name, revision) => {
-                self.show_schedule(name).await?.task.as_ref().map(|it| it.get())
+                ScheduleOperations::new(self.cluster).show_schedule(name).await?.task.as_ref().map(|it| it.get())
                     == revision.work.task.as_ref().map(|it| it.get())
             }
         })

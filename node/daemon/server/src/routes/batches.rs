@@ -47,7 +47,7 @@ pub(super) async fn submit<N: NodeApi>(
     let _submission = (!options.waits).then(|| app.delay_restart());
     if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
         let mut data = body.into_data_stream().map(|data| data.map_err(|error| body::ends_early(&error)));
-        let accepted = app.submit_batch_lines(&mut data, &options).await;
+        let accepted = app.jobs().submit_batch_lines(&mut data, &options).await;
         if accepted.is_err() {
             body::discard(data.get_mut()).await;
         }
@@ -56,7 +56,7 @@ pub(super) async fn submit<N: NodeApi>(
 
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
     let request = compute(body.len(), move || parse_batch(&body))?;
-    Ok(accepted_reply(app.submit_batch(request, &options).await?))
+    Ok(accepted_reply(app.jobs().submit_batch(request, &options).await?))
 }
 
 /// The answer to a submitted batch or flow.
@@ -70,7 +70,7 @@ pub(super) async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, ApiProblem> {
-    Ok(Json(app.list_batches(query?.0).await?))
+    Ok(Json(app.jobs().list_batches(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
@@ -78,14 +78,14 @@ pub(super) async fn show<N: NodeApi>(
     Path(id): Path<String>,
     query: Result<Query<BatchQuery>, QueryRejection>,
 ) -> Result<Json<BatchView>, ApiProblem> {
-    Ok(Json(app.show_batch(&id, query?.0).await?))
+    Ok(Json(app.jobs().show_batch(&id, query?.0).await?))
 }
 
 pub(super) async fn cancel<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<BatchDone>, ApiProblem> {
-    Ok(Json(app.cancel_batch(&id).await?))
+    Ok(Json(app.jobs().cancel_batch(&id).await?))
 }
 
 pub(super) async fn retry_failed<N: NodeApi>(
@@ -93,44 +93,44 @@ pub(super) async fn retry_failed<N: NodeApi>(
     Path(id): Path<String>,
     query: Result<Query<RetryQuery>, QueryRejection>,
 ) -> Result<Json<BatchDone>, ApiProblem> {
-    Ok(Json(app.retry_batch(&id, query?.0).await?))
+    Ok(Json(app.jobs().retry_batch(&id, query?.0).await?))
 }
 
 async fn list_jobs<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<JobListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<JobView>>, ApiProblem> {
-    Ok(Json(app.list_jobs(query?.0).await?))
+    Ok(Json(app.jobs().list_jobs(query?.0).await?))
 }
 
 async fn overview<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<JobOverview>, ApiProblem> {
-    Ok(Json(app.job_overview().await?))
+    Ok(Json(app.jobs().job_overview().await?))
 }
 
 async fn target<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<TargetView>, ApiProblem> {
-    Ok(Json(app.resolve_target(&id).await?))
+    Ok(Json(app.jobs().resolve_target(&id).await?))
 }
 
 async fn job_tasks<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<Vec<String>>, ApiProblem> {
-    Ok(Json(app.job_tasks(&id).await?))
+    Ok(Json(app.jobs().job_tasks(&id).await?))
 }
 
 async fn remarks<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<JobRemarks>, ApiProblem> {
-    Ok(Json(app.batch_remarks(&id).await?))
+    Ok(Json(app.jobs().batch_remarks(&id).await?))
 }
 
 async fn timeline<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<TimelineView>, ApiProblem> {
-    Ok(Json(app.job_timeline(&id).await?))
+    Ok(Json(app.jobs().job_timeline(&id).await?))
 }

@@ -50,7 +50,7 @@ pub(super) async fn put<N: NodeApi>(
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     // Only a pipe has no length, and it cannot be read twice.
     let _upload = length.is_none().then(|| app.delay_restart());
-    app.make_disk_room(length.unwrap_or(0)).await;
+    app.examine().make_disk_room(length.unwrap_or(0)).await;
 
     let mut rest = body.into_data_stream();
     let mut broken = None;
@@ -104,7 +104,7 @@ pub(super) async fn get<N: NodeApi>(
     let reader = loop {
         match of(&app)?.open_blob(hash, None).await {
             // A blob of another device passes through this device's disk.
-            Err(BlobError::NoSpace { asked, .. }) if app.make_disk_room(asked).await => {}
+            Err(BlobError::NoSpace { asked, .. }) if app.examine().make_disk_room(asked).await => {}
             opened => break opened?,
         }
     };

@@ -14,7 +14,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn show<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<CheckupView>, ApiProblem> {
-    Ok(Json(app.check_up().await?))
+    Ok(Json(app.devices().check_up().await?))
 }
 
 async fn nearby<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<NearbyView>, ApiProblem> {

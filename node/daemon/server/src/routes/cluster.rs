@@ -24,15 +24,15 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn peers<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<PeerView>>, ApiProblem> {
-    Ok(Json(app.list_peers().await?))
+    Ok(Json(app.devices().list_peers().await?))
 }
 
 pub(super) async fn status<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<ClusterView>, ApiProblem> {
-    Ok(Json(app.cluster_status().await?))
+    Ok(Json(app.devices().cluster_status().await?))
 }
 
 pub(super) async fn invite<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<TicketView>, ApiProblem> {
-    Ok(Json(TicketView { ticket: app.ticket().await? }))
+    Ok(Json(TicketView { ticket: app.membership().ticket().await? }))
 }
 
 pub(super) async fn shutdown<N: NodeApi>(State(app): State<AppState<N>>) -> (StatusCode, Json<Value>) {

@@ -35,7 +35,9 @@ async fn shell_programs<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<bool>, ApiProblem> {
-    Ok(Json(app.set_shell_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?)?))
+    Ok(Json(
+        app.examine().set_shell_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?)?,
+    ))
 }
 
 async fn missing_programs<N: NodeApi>(
@@ -51,7 +53,11 @@ async fn survey_programs<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<routes::ProgramFindings>, ApiProblem> {
-    Ok(Json(app.survey_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?).await?))
+    Ok(Json(
+        app.examine()
+            .survey_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?)
+            .await?,
+    ))
 }
 
 async fn list<N: NodeApi>(
@@ -61,7 +67,7 @@ async fn list<N: NodeApi>(
 ) -> Result<Json<WorkDirView>, ApiProblem> {
     let Query(query) = query?;
     let part = WorkDirPart::List(query.limit.map_or(u64::MAX, u64::from));
-    Ok(Json(app.work_dir(&id, query, part).await?.0))
+    Ok(Json(app.examine().work_dir(&id, query, part).await?.0))
 }
 
 async fn file<N: NodeApi>(
@@ -69,7 +75,7 @@ async fn file<N: NodeApi>(
     Path(id): Path<String>,
     query: Result<Query<WorkDirQuery>, QueryRejection>,
 ) -> Result<Response, ApiProblem> {
-    Ok(download("application/octet-stream", app.work_dir(&id, query?.0, WorkDirPart::File).await?.1))
+    Ok(download("application/octet-stream", app.examine().work_dir(&id, query?.0, WorkDirPart::File).await?.1))
 }
 
 async fn archive<N: NodeApi>(
@@ -77,7 +83,7 @@ async fn archive<N: NodeApi>(
     Path(id): Path<String>,
     query: Result<Query<WorkDirQuery>, QueryRejection>,
 ) -> Result<Response, ApiProblem> {
-    Ok(download("application/x-tar", app.work_dir(&id, query?.0, WorkDirPart::Archive).await?.1))
+    Ok(download("application/x-tar", app.examine().work_dir(&id, query?.0, WorkDirPart::Archive).await?.1))
 }
 
 /// If the content breaks off, so does the connection. A browser must not run what a task has written.
@@ -105,7 +111,7 @@ async fn terminal<N: NodeApi>(
     });
 
     let (output, answer) = tokio::io::duplex(BUFFER_BYTES);
-    app.relay_terminal(&id, query?.0.key, Box::new(tokio::io::join(input, output))).await?;
+    app.examine().relay_terminal(&id, query?.0.key, Box::new(tokio::io::join(input, output))).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(ReaderStream::new(answer)))
         .into_response())
 }

@@ -30,19 +30,19 @@ pub(super) async fn run<N: NodeApi>(
     // A client that waits finds its batch again.
     let _submission = (!options.waits).then(|| app.delay_restart());
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
-    Ok(accepted_reply(app.submit_flow(body, &options).await?))
+    Ok(accepted_reply(app.jobs().submit_flow(body, &options).await?))
 }
 
 pub(super) async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, ApiProblem> {
-    Ok(Json(app.list_flows(query?.0).await?))
+    Ok(Json(app.jobs().list_flows(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<FlowView>, ApiProblem> {
-    Ok(Json(app.show_flow(&id).await?))
+    Ok(Json(app.jobs().show_flow(&id).await?))
 }

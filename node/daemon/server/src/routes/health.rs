@@ -23,7 +23,7 @@ async fn troubles<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<TroublesQuery>, QueryRejection>,
 ) -> Result<Json<Vec<TroubleView>>, ApiProblem> {
-    Ok(Json(app.list_troubles(&query?.0).await?))
+    Ok(Json(app.health().list_troubles(&query?.0).await?))
 }
 
 async fn dismiss<N: NodeApi>(
@@ -32,12 +32,12 @@ async fn dismiss<N: NodeApi>(
     body: Body,
 ) -> Result<Json<usize>, ApiProblem> {
     let ids = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok(Json(app.dismiss_failures(&ids).await?))
+    Ok(Json(app.health().dismiss_failures(&ids).await?))
 }
 
 async fn breakage<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<BreakageQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BreakageView>>, ApiProblem> {
-    Ok(Json(app.breakage(&query?.0).await?))
+    Ok(Json(app.membership().breakage(&query?.0).await?))
 }

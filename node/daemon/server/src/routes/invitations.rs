@@ -31,27 +31,28 @@ pub(super) async fn invite<N: NodeApi>(
     State(app): State<AppState<N>>,
     from: Body,
 ) -> Result<Json<InvitationReport>, ApiProblem> {
-    Ok(Json(app.open_invitation(read_or_default(from).await?)?))
+    Ok(Json(app.membership().open_invitation(read_or_default(from).await?)?))
 }
 
 /// The open invitation, or `null`.
 pub(super) async fn show<N: NodeApi>(
     State(app): State<AppState<N>>,
 ) -> Result<Json<Option<InvitationReport>>, ApiProblem> {
-    Ok(Json(app.invitations()?.current()))
+    Ok(Json(app.membership().invitations()?.current()))
 }
 
 pub(super) async fn end<N: NodeApi>(
     State(app): State<AppState<N>>,
 ) -> Result<Json<Option<InvitationReport>>, ApiProblem> {
-    Ok(Json(app.invitations()?.end()))
+    Ok(Json(app.membership().invitations()?.end()))
 }
 
 /// The routes for "Add a device" on the web page. A browser chooses neither role, number nor time.
 pub(super) fn for_browsers<N: NodeApi>(app: &AppState<N>) -> Router<AppState<N>> {
-    let invite =
-        |State(app): State<AppState<N>>| async move { app.open_invitation(InviteRequest::default()).map(Json) };
-    let end = |State(app): State<AppState<N>>| async move { app.invitations().map(|all| drop(all.end())) };
+    let invite = |State(app): State<AppState<N>>| async move {
+        app.membership().open_invitation(InviteRequest::default()).map(Json)
+    };
+    let end = |State(app): State<AppState<N>>| async move { app.membership().invitations().map(|all| drop(all.end())) };
     let methods = routing::get(show_to_browser::<N>).post(invite).delete(end);
     let only_owner = middleware::from_fn_with_state(Arc::clone(app.page()), only_owners_browser);
     Router::new().route(routes::INVITATION.path(), methods).route_layer(only_owner)
@@ -81,7 +82,7 @@ async fn show_to_browser<N: NodeApi>(
     headers: HeaderMap,
 ) -> Result<Response, ApiProblem> {
     let role = |open: &InvitationReport| open.role.as_deref().and_then(MembershipRole::from_word);
-    let open = app.invitations()?.current().filter(|open| role(open) != Some(MembershipRole::Member));
+    let open = app.membership().invitations()?.current().filter(|open| role(open) != Some(MembershipRole::Member));
     if headers.get(header::ACCEPT).is_none_or(|kind| kind != SVG) {
         return Ok(Json(open).into_response());
     }

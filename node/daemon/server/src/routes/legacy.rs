@@ -45,7 +45,7 @@ pub(super) async fn submit<N: NodeApi>(
         return Err(InvalidRequest::new("payload.secrets", "is not allowed here; send the task to /v1/tasks").into());
     }
     let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
-    let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
+    let accepted = app.submitter().submit_tasks(TaskRequests::One(request), &options).await?.pop();
     let task_id = accepted.map_or_else(String::new, |view| view.task_id);
     Ok(Json(LegacySubmitted { task_id, status: LegacySubmitStatus::Submitted }))
 }

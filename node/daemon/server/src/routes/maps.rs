@@ -30,7 +30,7 @@ async fn show<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<MapJobView>, ApiProblem> {
-    Ok(Json(app.show_map_job(&id).await?))
+    Ok(Json(app.jobs().show_map_job(&id).await?))
 }
 
 async fn begin<N: NodeApi>(
@@ -40,7 +40,7 @@ async fn begin<N: NodeApi>(
     body: Body,
 ) -> Result<Json<String>, ApiProblem> {
     let request = parse_json(&body::read(&headers, body, REQUEST_BYTES_MAX).await?)?;
-    Ok(Json(app.begin_map_job(&id, request).await?.to_string()))
+    Ok(Json(app.jobs().begin_map_job(&id, request).await?.to_string()))
 }
 
 async fn report<N: NodeApi>(
@@ -50,7 +50,7 @@ async fn report<N: NodeApi>(
     body: Body,
 ) -> Result<Json<usize>, ApiProblem> {
     let progress = parse_json(&body::read(&headers, body, REQUEST_BYTES_MAX).await?)?;
-    Ok(Json(app.report_map_job(&id, progress).await?))
+    Ok(Json(app.jobs().report_map_job(&id, progress).await?))
 }
 
 pub(super) fn is_for_agents(method: &Method, path: &str) -> bool {

@@ -26,7 +26,7 @@ pub(super) async fn forget<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(device): Path<String>,
 ) -> Result<Json<ForgottenDevice>, ApiProblem> {
-    Ok(Json(app.forget_device(&device).await?))
+    Ok(Json(app.membership().forget_device(&device).await?))
 }
 
 /// Begins to leave, and reports what is still missing. The client repeats this until nothing is, and then stops the
@@ -43,7 +43,7 @@ pub(super) async fn certify<N: NodeApi>(
     State(app): State<AppState<N>>,
     from: Body,
 ) -> Result<Json<CertifiedView>, ApiProblem> {
-    Ok(Json(app.certify(read_or_default(from).await?).await?))
+    Ok(Json(app.membership().certify(read_or_default(from).await?).await?))
 }
 
 pub(super) async fn revoke<N: NodeApi>(
@@ -51,7 +51,7 @@ pub(super) async fn revoke<N: NodeApi>(
     Path(device): Path<String>,
     from: Body,
 ) -> Result<Json<MembershipUpdate>, ApiProblem> {
-    Ok(Json(app.change_member(&device, MemberChange::Revoke, read_or_default(from).await?).await?))
+    Ok(Json(app.membership().change_member(&device, MemberChange::Revoke, read_or_default(from).await?).await?))
 }
 
 pub(super) async fn approve<N: NodeApi>(
@@ -59,7 +59,7 @@ pub(super) async fn approve<N: NodeApi>(
     Path(device): Path<String>,
     from: Body,
 ) -> Result<Json<MembershipUpdate>, ApiProblem> {
-    Ok(Json(app.change_member(&device, MemberChange::Approve, read_or_default(from).await?).await?))
+    Ok(Json(app.membership().change_member(&device, MemberChange::Approve, read_or_default(from).await?).await?))
 }
 
 pub(super) async fn role<N: NodeApi>(
@@ -67,5 +67,5 @@ pub(super) async fn role<N: NodeApi>(
     Path(device): Path<String>,
     from: Body,
 ) -> Result<Json<MembershipUpdate>, ApiProblem> {
-    Ok(Json(app.change_member(&device, MemberChange::SetRole, read_or_default(from).await?).await?))
+    Ok(Json(app.membership().change_member(&device, MemberChange::SetRole, read_or_default(from).await?).await?))
 }

@@ -20,5 +20,5 @@ pub(super) async fn rename<N: NodeApi>(
     from: Body,
 ) -> Result<Json<DeviceNameView>, ApiProblem> {
     let RenameRequest { name } = parse_json(&read_short(from).await?)?;
-    Ok(Json(app.rename_device(&name).await?))
+    Ok(Json(app.devices().rename_device(&name).await?))
 }

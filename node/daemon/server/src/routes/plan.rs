@@ -24,6 +24,6 @@ pub(super) async fn plan<N: NodeApi>(
 ) -> Result<Response, ApiProblem> {
     let requests = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
     let many = matches!(requests, TaskRequests::Many(_));
-    let views = app.plan_tasks(requests).await?;
+    let views = app.submitter().plan_tasks(requests).await?;
     Ok(if many { Json(views).into_response() } else { Json(views.into_iter().next()).into_response() })
 }

@@ -26,7 +26,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn show<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<PolicyView>, ApiProblem> {
-    Ok(Json(app.policy()?.0.show().await?.into()))
+    Ok(Json(app.devices().policy()?.0.show().await?.into()))
 }
 
 pub(super) async fn set<N: NodeApi>(
@@ -34,12 +34,12 @@ pub(super) async fn set<N: NodeApi>(
     from: Body,
 ) -> Result<Json<PolicyView>, ApiProblem> {
     let limits = parse_limits(&read_short(from).await?)?;
-    Ok(Json(app.policy()?.0.set(limits).await?.into()))
+    Ok(Json(app.devices().policy()?.0.set(limits).await?.into()))
 }
 
 async fn configure<N: NodeApi>(State(app): State<AppState<N>>, from: Body) -> Result<Json<PolicyView>, ApiProblem> {
     let limits = parse_limits(&read_short(from).await?)?;
-    Ok(Json(app.policy()?.0.configure(limits).await?.into()))
+    Ok(Json(app.devices().policy()?.0.configure(limits).await?.into()))
 }
 
 pub(super) async fn pause<N: NodeApi>(
@@ -47,11 +47,11 @@ pub(super) async fn pause<N: NodeApi>(
     from: Body,
 ) -> Result<Json<PolicyView>, ApiProblem> {
     let span = parse_pause(&read_short(from).await?)?;
-    Ok(Json(app.policy()?.0.pause(span).await?.into()))
+    Ok(Json(app.devices().policy()?.0.pause(span).await?.into()))
 }
 
 pub(super) async fn resume<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<PolicyView>, ApiProblem> {
-    Ok(Json(app.policy()?.0.resume().await?.into()))
+    Ok(Json(app.devices().policy()?.0.resume().await?.into()))
 }
 
 /// `POST /v1/peers/{device}/{order}`, where the order is `pause`, `resume`, `drain` or `undrain`.
@@ -71,5 +71,5 @@ pub(super) async fn order<N: NodeApi>(
             return Err(ApiProblem::new(ErrorCode::NoRoute, format!("unknown order {other:?}; {allowed}")));
         }
     };
-    Ok(Json(app.order_device(&device, order).await?))
+    Ok(Json(app.devices().order_device(&device, order).await?))
 }

@@ -30,46 +30,46 @@ pub(super) async fn add<N: NodeApi>(
     body: Body,
 ) -> Result<(StatusCode, Json<ScheduleView>), ApiProblem> {
     let request: NewSchedule = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok((StatusCode::CREATED, Json(app.add_schedule(request).await?)))
+    Ok((StatusCode::CREATED, Json(app.schedules().add_schedule(request).await?)))
 }
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<ScheduleView>>, ApiProblem> {
-    Ok(Json(app.list_schedules().await?))
+    Ok(Json(app.schedules().list_schedules().await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<ScheduleView>, ApiProblem> {
-    Ok(Json(app.show_schedule(&name).await?))
+    Ok(Json(app.schedules().show_schedule(&name).await?))
 }
 
 pub(super) async fn history<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<Vec<ScheduleRunView>>, ApiProblem> {
-    Ok(Json(app.schedule_history(&name).await?))
+    Ok(Json(app.schedules().schedule_history(&name).await?))
 }
 
 pub(super) async fn pause<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<ScheduleView>, ApiProblem> {
-    Ok(Json(app.set_schedule_paused(&name, true).await?))
+    Ok(Json(app.schedules().set_schedule_paused(&name, true).await?))
 }
 
 pub(super) async fn resume<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<ScheduleView>, ApiProblem> {
-    Ok(Json(app.set_schedule_paused(&name, false).await?))
+    Ok(Json(app.schedules().set_schedule_paused(&name, false).await?))
 }
 
 pub(super) async fn remove<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<ScheduleView>, ApiProblem> {
-    Ok(Json(app.remove_schedule(&name).await?))
+    Ok(Json(app.schedules().remove_schedule(&name).await?))
 }
 
 pub(super) async fn run<N: NodeApi>(
@@ -77,5 +77,5 @@ pub(super) async fn run<N: NodeApi>(
     Path(name): Path<String>,
     query: Result<Query<routes::RunScheduleQuery>, QueryRejection>,
 ) -> Result<(StatusCode, Json<ScheduleRunView>), ApiProblem> {
-    Ok((StatusCode::ACCEPTED, Json(app.start_run(&name, query?.force).await?)))
+    Ok((StatusCode::ACCEPTED, Json(app.schedules().start_run(&name, query?.force).await?)))
 }

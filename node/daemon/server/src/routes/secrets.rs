@@ -31,7 +31,7 @@ async fn request(headers: &HeaderMap, body: Body) -> Result<SecretRequest, ApiPr
 }
 
 async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<SecretView>>, ApiProblem> {
-    Ok(Json(app.list_secrets().await?))
+    Ok(Json(app.secrets().list_secrets().await?))
 }
 
 async fn set<N: NodeApi>(
@@ -40,7 +40,7 @@ async fn set<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SecretView>, ApiProblem> {
-    Ok(Json(app.set_secret(&name, request(&headers, body).await?).await?))
+    Ok(Json(app.secrets().set_secret(&name, request(&headers, body).await?).await?))
 }
 
 async fn share<N: NodeApi>(
@@ -49,12 +49,12 @@ async fn share<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SecretView>, ApiProblem> {
-    Ok(Json(app.share_secret(&name, request(&headers, body).await?).await?))
+    Ok(Json(app.secrets().share_secret(&name, request(&headers, body).await?).await?))
 }
 
 async fn remove<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(name): Path<String>,
 ) -> Result<Json<SecretView>, ApiProblem> {
-    Ok(Json(app.remove_secret(&name).await?))
+    Ok(Json(app.secrets().remove_secret(&name).await?))
 }

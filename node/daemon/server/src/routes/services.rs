@@ -31,11 +31,11 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<ServiceView>>, ApiProblem> {
-    Ok(Json(app.list_services().await?))
+    Ok(Json(app.services().list_services().await?))
 }
 
 async fn show<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> ServiceAnswer {
-    Ok(Json(app.show_service(&name).await?))
+    Ok(Json(app.services().show_service(&name).await?))
 }
 
 async fn add<N: NodeApi>(
@@ -44,20 +44,20 @@ async fn add<N: NodeApi>(
     body: Body,
 ) -> Result<(StatusCode, Json<ServiceView>), ApiProblem> {
     let request = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok((StatusCode::CREATED, Json(app.add_service(request).await?)))
+    Ok((StatusCode::CREATED, Json(app.services().add_service(request).await?)))
 }
 
 async fn scale<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> ServiceAnswer {
     let request: ScaleRequest = parse_json(&body::read_short(body).await?)?;
-    Ok(Json(app.scale_service(&name, (request.replicas, request.replicas_max)).await?))
+    Ok(Json(app.services().scale_service(&name, (request.replicas, request.replicas_max)).await?))
 }
 
 async fn restart<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> ServiceAnswer {
-    Ok(Json(app.restart_service(&name).await?))
+    Ok(Json(app.services().restart_service(&name).await?))
 }
 
 async fn remove<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> ServiceAnswer {
-    Ok(Json(app.remove_service(&name).await?))
+    Ok(Json(app.services().remove_service(&name).await?))
 }
 
 /// The answer never ends, so the port lasts as long as the connection, however its program ends.
@@ -68,7 +68,7 @@ async fn forward<N: NodeApi>(
 ) -> Result<Response, ApiProblem> {
     let read =
         |text: String| listen_address(&text).map_err(|why| InvalidRequest::new("listen", format!("{text:?} {why}")));
-    let (address, serving) = app.forward(&name, query?.0.listen.map(read).transpose()?).await?;
+    let (address, serving) = app.services().forward(&name, query?.0.listen.map(read).transpose()?).await?;
     let serving = AbortOnDropHandle::new(tokio::spawn(serving));
     let mut view = ForwardView::default();
     view.listen = address.to_string();

@@ -25,5 +25,5 @@ pub(super) async fn simulate<N: NodeApi>(
     body: Body,
 ) -> Result<Json<SimulateView>, ApiProblem> {
     let bytes = body::read(&headers, body, BYTES_MAX).await?;
-    Ok(Json(app.simulate(parse_json(&bytes)?).await?))
+    Ok(Json(app.forecast().simulate(parse_json(&bytes)?).await?))
 }

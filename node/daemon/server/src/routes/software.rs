@@ -21,7 +21,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<SoftwareList>, ApiProblem> {
-    Ok(Json(app.list_software().await?))
+    Ok(Json(app.software().list_software().await?))
 }
 
 async fn resolve<N: NodeApi>(
@@ -31,19 +31,19 @@ async fn resolve<N: NodeApi>(
     body: Body,
 ) -> Result<Json<SoftwareView>, ApiProblem> {
     let request: SoftwareResolveRequest = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
-    Ok(Json(app.resolve_software(&request.with, query?.gpu == Some(true)).await?))
+    Ok(Json(app.software().resolve_software(&request.with, query?.gpu == Some(true)).await?))
 }
 
 async fn update<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<SoftwareUpdated>, ApiProblem> {
-    Ok(Json(app.update_software(&id).await?))
+    Ok(Json(app.software().update_software(&id).await?))
 }
 
 async fn remove<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<SoftwareView>, ApiProblem> {
-    Ok(Json(app.remove_software(&id).await?))
+    Ok(Json(app.software().remove_software(&id).await?))
 }

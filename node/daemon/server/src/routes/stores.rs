@@ -23,21 +23,21 @@ async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<StoresQuery>, QueryRejection>,
 ) -> Result<Json<StoresView>, ApiProblem> {
-    Ok(Json(app.list_stores(query?.0).await?))
+    Ok(Json(app.stores().list_stores(query?.0).await?))
 }
 
 async fn prune<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<PruneQuery>, QueryRejection>,
 ) -> Result<Json<StoresView>, ApiProblem> {
-    Ok(Json(app.prune_stores(query?.0).await?))
+    Ok(Json(app.stores().prune_stores(query?.0).await?))
 }
 
 async fn free_disk<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<routes::FreeDiskQuery>, QueryRejection>,
 ) -> Result<Json<()>, ApiProblem> {
-    app.drop_caches(query?.bytes).await;
+    app.examine().drop_caches(query?.bytes).await;
     Ok(Json(()))
 }
 
@@ -48,6 +48,6 @@ async fn remove<N: NodeApi>(
 ) -> Result<Json<RemovedView>, ApiProblem> {
     let request: RemoveRequest = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
     // It goes on if the client does not wait for a slow device.
-    let removal = tokio::spawn(async move { app.remove_files(&request.ids).await });
+    let removal = tokio::spawn(async move { app.stores().remove_files(&request.ids).await });
     Ok(Json(removal.await.map_err(|error| ApiProblem::new(ErrorCode::Stopping, error.to_string()))??))
 }

@@ -41,7 +41,7 @@ pub(super) async fn tasks<N: NodeApi>(
     }
 
     if let Some(wait) = wait {
-        let id = app.submit_for_id(requests, &options).await?;
+        let id = app.submitter().submit_for_id(requests, &options).await?;
         drop(submission);
         let takes_inline = large::takes_inline(&headers);
         // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
@@ -51,7 +51,7 @@ pub(super) async fn tasks<N: NodeApi>(
         return Ok(result_within(&app, id, wait, takes_inline).await.unwrap_or_else(unreported));
     }
 
-    let views = app.submit_tasks(requests, &options).await?;
+    let views = app.submitter().submit_tasks(requests, &options).await?;
     if many {
         return Ok((StatusCode::ACCEPTED, Json(views)).into_response());
     }

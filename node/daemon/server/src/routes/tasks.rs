@@ -149,7 +149,7 @@ pub(super) async fn retry<N: NodeApi>(
     Path(id): Path<String>,
 ) -> Result<Json<CancelledView>, ApiProblem> {
     let id = app.resolve_own(&id).await?;
-    let status = app.retry_task(id).await?;
+    let status = app.jobs().retry_task(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
 }
 

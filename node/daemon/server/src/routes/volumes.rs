@@ -24,25 +24,25 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<VolumeView>>, ApiProblem> {
-    Ok(Json(app.list_volumes().await?))
+    Ok(Json(app.volumes().list_volumes().await?))
 }
 
 async fn show<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> VolumeAnswer {
-    Ok(Json(app.show_volume(&name).await?))
+    Ok(Json(app.volumes().show_volume(&name).await?))
 }
 
 async fn snapshot<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> VolumeAnswer {
-    Ok(Json(app.snapshot_volume(&name).await?))
+    Ok(Json(app.volumes().snapshot_volume(&name).await?))
 }
 
 async fn move_to<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> VolumeAnswer {
     let request = parse_json(&body::read_short(body).await?)?;
-    Ok(Json(app.move_volume(&name, request).await?))
+    Ok(Json(app.volumes().move_volume(&name, request).await?))
 }
 
 async fn restore<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> VolumeAnswer {
     let request = parse_json(&body::read_short(body).await?)?;
-    Ok(Json(app.restore_volume(&name, request).await?))
+    Ok(Json(app.volumes().restore_volume(&name, request).await?))
 }
 
 async fn remove<N: NodeApi>(
@@ -50,5 +50,5 @@ async fn remove<N: NodeApi>(
     Path(name): Path<String>,
     query: Result<Query<VolumeRemovalQuery>, QueryRejection>,
 ) -> VolumeAnswer {
-    Ok(Json(app.remove_volume(&name, query?.0.snapshot).await?))
+    Ok(Json(app.volumes().remove_volume(&name, query?.0.snapshot).await?))
 }

@@ -8,6 +8,7 @@ use crate::jobs::large::LargeBatchWriter;
 use crate::operations::ClusterOperations;
 use crate::operations::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};
 use crate::submit::SubmitOptions;
+use crate::submit::TaskSubmitter;
 use crate::submit::convert::convert;
 use rc_node_base::blocking::compute;
 use rc_node_base::clock;
@@ -42,7 +43,7 @@ pub(crate) async fn accept_batch<N: NodeApi>(
     clock::confirmed().await;
     // The run of a schedule must be the same on every device.
     if !options.is_scheduled {
-        cluster.hide_inputs(&mut requests, &|tasks| placed(tasks, options)).await?;
+        TaskSubmitter::new(cluster).hide_inputs(&mut requests, &|tasks| placed(tasks, options)).await?;
     }
 
     let fits = requests.len() <= TASKS_PER_REQUEST_MAX && dependencies(&requests) <= DEPENDENCIES_MAX;

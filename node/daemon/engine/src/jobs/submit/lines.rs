@@ -9,6 +9,7 @@ use crate::jobs::large::LargeBatchWriter;
 use crate::jobs::large::parts::PART_BYTES;
 use crate::operations::ClusterOperations;
 use crate::submit::SubmitOptions;
+use crate::submit::TaskSubmitter;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use rc_node_base::blocking::compute;
@@ -48,7 +49,7 @@ struct TaskLines<'a> {
 
 impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits the batch whose JSON lines arrive in `body`. After an error, the rest of `body` is unread.
-    pub(crate) async fn submit_batch_lines(
+    pub async fn submit_batch_lines(
         &self,
         body: &mut LineStream,
         options: &SubmitOptions<'_>,
@@ -94,7 +95,7 @@ async fn accept_lines<N: NodeApi>(
             numbering.add(request, options.key).map_err(|error| error.of_tasks(index))?;
         }
 
-        cluster.hide_inputs(&mut requests, &|tasks| tasks).await?;
+        TaskSubmitter::new(cluster).hide_inputs(&mut requests, &|tasks| tasks).await?;
         writer.add(requests).await?;
         requests = if next.is_empty() { lines.next_lot().await? } else { std::mem::take(&mut next) };
     }

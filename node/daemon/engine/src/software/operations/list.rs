@@ -2,8 +2,8 @@
 
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
-use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
+use crate::software::SoftwareOperations;
 use crate::software::locks::{LockCatalog, RequestedLock, StoredLock};
 use crate::software::peers::{self, SoftwarePeer};
 use crate::software::wire::DeviceSoftware;
@@ -92,9 +92,8 @@ pub(super) async fn one(node: &NodeHandle, id: &str) -> Result<SoftwareView, Api
     Ok(survey.view(node, stored).await)
 }
 
-impl<N: NodeApi> ClusterOperations<N> {
+impl<N: NodeApi> SoftwareOperations<'_, N> {
     /// The software of the cluster, and the work on it.
-    #[doc(hidden)]
     pub async fn list_software(&self) -> Result<SoftwareList, ApiProblem> {
         let node = self.software_node()?;
         let survey = SoftwareSurvey::take(node).await?;
