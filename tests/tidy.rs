@@ -5,6 +5,8 @@
 mod ci;
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/engine.rs"]
+mod engine;
 #[path = "tidy/jobs.rs"]
 mod jobs;
 #[path = "tidy/rebuilds.rs"]
@@ -107,6 +109,7 @@ fn paths_of_routes_stand_in_their_table() {
         // Traces go to other programs, which have routes of their own.
         let may = name.starts_with("node/shared/model/src/routes/")
             || name == "node/shared/model/src/openapi.rs"
+            || name == "node/shared/config/src/telemetry.rs"
             || name.starts_with("node/daemon/telemetry/");
         if may || !(name.starts_with("node/") && name.contains("/src/")) || name.ends_with("tests.rs") {
             return None;
