@@ -63,6 +63,8 @@ fn a_fresh_retry_is_a_part_of_the_job_that_it_mends() {
                 "{rows}"
             );
             assert_eq!(place.node.get(&format!("/v1/targets/{name}")).expect("an answer")["job"]["batch_id"], id);
+            let task = rows[0]["task_id"].as_str().expect("an id");
+            assert!(place.node.get(&format!("/v1/targets/{task}")).expect("an answer")["part_of"].is_string());
             assert_eq!(place.ok(&format!("rc-node rm {name} -o id")).trim(), id);
             assert_eq!(place.ok(&format!("rc-node undo {name} >&2; echo *.{name}")), format!("*.{name}\n"));
         }

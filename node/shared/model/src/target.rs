@@ -44,6 +44,9 @@ pub struct TargetView {
     pub job: Option<BatchView>,
     /// The task that the text finds.
     pub task_id: Option<String>,
+    /// The id of the batch, the flow or the `map` that this task is a part of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<String>,
     /// If the text means the task: the job that has this name, or that the task of `last` is a part of.
     pub other_job: Option<BatchView>,
     /// That job has the name, and the task is a part of it or older.
@@ -66,7 +69,7 @@ pub async fn resolve<L: TargetLookup>(lookup: &mut L, text: &str, scope: TargetS
     };
 
     let view = beside_task(lookup, text, &task, scope).await;
-    Ok(TargetView { task_id: Some(task.task_id), ..view })
+    Ok(TargetView { part_of: job_of(&task), task_id: Some(task.task_id), ..view })
 }
 
 fn code_of<L: TargetLookup>(error: &L::Error) -> Option<ErrorCode> {
@@ -111,8 +114,8 @@ async fn beside_task<L: TargetLookup>(lookup: &mut L, text: &str, task: &TaskDet
 
     let mut view = TargetView::default();
     if is_last(text) {
-        if let Some(whole) = map.as_ref().or(batch) {
-            view.other_job = lookup.batch(whole).await.ok();
+        if let Some(whole) = job_of(task) {
+            view.other_job = lookup.batch(&whole).await.ok();
         }
     } else if has_name {
         view.is_other_job_newest = is_newer || batch == found.as_ref().map(|job| &job.batch_id);
@@ -124,6 +127,11 @@ async fn beside_task<L: TargetLookup>(lookup: &mut L, text: &str, task: &TaskDet
 /// Whether a task is the process of a `map` over the files of another device.
 fn is_agent(task: &TaskDetail) -> bool {
     task.payload.as_ref().is_some_and(|json| !CommandPayload::decode(json.get().as_bytes()).map.is_unset())
+}
+
+/// The id of a task's job, unless the task is a job by itself.
+fn job_of(task: &TaskDetail) -> Option<String> {
+    map_of(task).or_else(|| Some(task.batch.as_ref()?.batch_id.clone()))
 }
 
 /// The id of the `map` that a task is a command or the agent of.

@@ -3,7 +3,6 @@
 use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
-use rc_node_model::job::JobKind;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::states::BatchCount;
 use rc_scheduler::Reason;
@@ -46,7 +45,7 @@ impl TableRow for BatchView {
         vec![
             StyledCell::new(&self.batch_id),
             StyledCell::some(
-                self.name.as_ref().or(self.description.as_ref().filter(|_| self.job_kind() == JobKind::Map)),
+                self.name.as_ref().or(self.description.as_ref().filter(|_| self.job_kind().counts_files())),
             ),
             StyledCell::new(&self.kind),
             StyledCell::new(self.total.to_string()),

@@ -244,16 +244,15 @@ export function task(body, query, signal) {
     await ask("POST", `/v1/tasks/${id}/retry`)
     go({ view: "task", id })
   }
-  let shown
+  let shown, target
   const update = async () => {
-    if (!/^[0-9a-z]{26}$/.test(id)) {
-      const { job } = await get(`/v1/targets/${id}`, signal)
-      if (job) return location.replace(place({ view: "batch", id: job.batch_id }))
-    }
+    // A name may find a newer task each time.
+    if (target?.task_id !== id) target = await get(`/v1/targets/${id}`, signal)
+    if (target.job) return location.replace(place({ view: "batch", id: target.job.batch_id }))
     const now = await get(`/v1/tasks/${id}`, signal)
     if (!payload.firstChild) begin(now)
     const isOver = ENDED.includes(now.status)
-    const job = now.extra?.labels?.["map-job"] ?? now.batch?.batch_id
+    const job = target.part_of
     // Only the `exec` or `map` that has waited for such a task writes its files.
     const isAttended = now.extra?.keep_files === false
     const last = now.attempts[now.attempts.length - 1]
