@@ -49,7 +49,7 @@ const ALLOWED: &str = "
     streams:    base p2p scheduler
     supply:
     table:      base client guess
-    telemetry:  base config model runner scheduler store
+    telemetry:  base config model runner scheduler store streams
     terminal:   base sandbox scheduler streams
     tree:       base scheduler store
     undo:       base
