@@ -17,19 +17,33 @@ fn named_after<'a>(prefix: &'a str, code: &'a str) -> impl Iterator<Item = &'a s
     })
 }
 
+/// Splits a path below `command` behind its group: `data/rm.rs`, `shared/stored/rollout.rs`. `None` for a group's own file.
+fn split_group(path: &str) -> Option<(&str, &str)> {
+    let depth = if path.starts_with("shared/") { 2 } else { 1 };
+    let (at, _) = path.match_indices('/').nth(depth - 1)?;
+    Some((&path[..at], &path[at + 1..]))
+}
+
 #[test]
 fn a_verb_needs_no_other_verb_and_no_modules_form_a_circle() {
     let files = sources();
-    let (mut uses, mut verbs) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::from(["run", "schedule"]));
-    for (name, text) in &files {
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-        if *name == format!("{COMMAND}.rs") {
-            verbs.extend(named_after("=> block(", code).filter(|verb| *verb != "crate"));
-        } else if let Some(path) = name.strip_prefix(&format!("{COMMAND}/")) {
-            let siblings = named_after(if path.contains('/') { "super::super::" } else { "super::" }, code);
-            let used = siblings.chain(named_after("crate::command::", code));
-            uses.entry(first_word(path)).or_default().extend(used.filter(|other| *other != first_word(path)));
+    let folder = format!("{COMMAND}/");
+    let grouped = files.iter().filter_map(|(name, text)| Some((split_group(name.strip_prefix(&folder)?)?, text)));
+    let grouped = Vec::from_iter(grouped);
+    let prefixes = grouped.iter().map(|((group, _), _)| format!("crate::command::{}::", group.replace('/', "::")));
+    let prefixes = BTreeSet::from_iter(prefixes);
+
+    let (mut uses, mut verbs) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
+    for ((group, path), text) in grouped {
+        let module = first_word(path);
+        if !group.starts_with("shared/") {
+            verbs.insert(module);
         }
+
+        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+        let siblings = named_after(if path.contains('/') { "super::super::" } else { "super::" }, code);
+        let used = siblings.chain(prefixes.iter().flat_map(|prefix| named_after(prefix, code)));
+        uses.entry(module).or_default().extend(used.filter(|other| *other != module));
     }
     assert!(verbs.len() > 40 && uses["rm"].contains("freed_space"), "the files were not understood");
 
@@ -70,14 +84,14 @@ const SIDE_DOORS: [(&str, &[&str]); 6] = [
     ("ResultWriter::new", &["api/src/deliver/save.rs", "map/src/work.rs"]),
     ("ShellNeeds", &["api/src/describe/software_lists/", "cli/src/prepare/named_programs.rs"]),
     (
-        "guess::",
+        "describe::guess::",
         &[
             "api/src/",
             "map/src/layout",
             "cli/src/describe/",
             "cli/src/batch/request",
             "cli/src/map/flags.rs",
-            "cli/src/command/mcp/run.rs",
+            "cli/src/command/more_work/mcp/run.rs",
         ],
     ),
     ("call_through_restart(RESULT", &["api/src/follow/task.rs"]),

@@ -1,9 +1,0 @@
-//! `leave`: takes this device out of its cluster, after the other devices have everything that it stores.
-
-use crate::args::LeaveArgs;
-use crate::error::CliError;
-use crate::session::NodePaths;
-
-pub(super) async fn leave(paths: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
-    super::departure::leave(paths, args).await
-}
