@@ -8,7 +8,7 @@ pub use embedded::{EmbedError, EmbeddedNode};
 use crate::daemon::{self, DaemonLauncher};
 use rc_node_config::{NodeConfig, TaskHooks};
 use rc_node_handler::{TaskContext, TaskHandler};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::process::ExitCode;

@@ -25,11 +25,11 @@ pub mod definition {
 
 /// Fills the placeholders of a JSON text with the results of other tasks.
 pub mod fill {
-    pub use rc_node_model::interpolate::{InterpolationError, fill, references, used_names};
+    pub use rc_node_model::json::interpolate::{InterpolationError, fill, references, used_names};
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_model::interpolate::InterpolationError as FillError;
+    pub use rc_node_model::json::interpolate::InterpolationError as FillError;
 }
 
 /// Draws a flow as text, for people, Graphviz or Mermaid.
@@ -51,13 +51,13 @@ pub mod number_literals {
 /// Parses placeholders in strings: `{{variable}}` and `{{tasks.NAME.result.field}}`, with `{{{{` for two literal
 /// braces.
 pub mod placeholder {
-    pub use rc_node_model::placeholder::{
+    pub use rc_node_model::json::placeholder::{
         MalformedPlaceholder, NAME_CHARS_MAX, PathStep, ROOTS, ResultReference, StringPart, escaped, is_name, parts,
     };
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_model::placeholder::{
+    pub use rc_node_model::json::placeholder::{
         MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part,
     };
 }

@@ -4,9 +4,9 @@ pub use rc_node_base::usage::ResourceUsage;
 pub use rc_node_handler::{
     BlobAccess, CapturedOutput, OutputStream, TaskContext, TaskHandler, TaskInfo, TaskPermission, TaskSink,
 };
-pub use rc_node_model::payload_fields::{PassedOn, PayloadFields};
-pub use rc_node_model::task_error::{ErrorClass, TaskError};
-pub use rc_node_model::task_limits::{SandboxOptions, TaskLimits};
+pub use rc_node_model::json::payload_fields::{PassedOn, PayloadFields};
+pub use rc_node_model::task::error::{ErrorClass, TaskError};
+pub use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
 pub use rc_node_runner::handlers::{HandlerRegistry, RegistryError};
 pub use rc_scheduler::DeviceFault;
 
@@ -14,19 +14,19 @@ pub use rc_scheduler::DeviceFault;
 #[doc(hidden)]
 pub use rc_node_handler::{CapturedOutput as Captured, OutputStream as Stream, TaskPermission as Permission};
 #[doc(hidden)]
-pub use rc_node_model::payload_fields::PayloadFields as Fields;
+pub use rc_node_model::json::payload_fields::PayloadFields as Fields;
 #[doc(hidden)]
-pub use rc_node_model::task_limits::SandboxOptions as SandboxAsk;
+pub use rc_node_model::task::limits::SandboxOptions as SandboxAsk;
 #[doc(hidden)]
 pub use rc_node_runner::handlers::HandlerRegistry as Registry;
 
 /// The sandbox options that a task can ask for.
 pub mod ask {
-    pub use rc_node_model::task_limits::{CPU, FILE_SIZE, FILESYSTEM, MEMORY, NETWORK, SandboxOptions};
+    pub use rc_node_model::task::limits::{CPU, FILE_SIZE, FILESYSTEM, MEMORY, NETWORK, SandboxOptions};
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_model::task_limits::SandboxOptions as SandboxAsk;
+    pub use rc_node_model::task::limits::SandboxOptions as SandboxAsk;
 }
 
 /// `command`: runs a program on the device.

@@ -66,7 +66,7 @@ mod typed_client;
 pub use app::{App, EmbedError, EmbeddedNode};
 pub use rc_node_config::NodeConfig;
 pub use rc_node_handler::TaskContext;
-pub use rc_node_model::task_error::{ErrorClass, TaskError};
+pub use rc_node_model::task::error::{ErrorClass, TaskError};
 pub use rc_scheduler::{Priority, Status};
 pub use typed_client::{CallError, Client, ResultStream, SubmittedTask, TaskBuilder, TaskProgress};
 
@@ -303,11 +303,11 @@ pub mod telemetry {
 
 /// The trace that a task belongs to (W3C trace context), and the ids of its spans.
 pub mod trace {
-    pub use rc_node_model::trace::{
+    pub use rc_node_model::task::trace::{
         BadTraceparent, SpanId, TaskTrace, TraceContext, TraceId, TraceIds, named, split, stamp,
     };
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_model::trace::{TaskTrace as Trace, TraceContext as Traceparent};
+    pub use rc_node_model::task::trace::{TaskTrace as Trace, TraceContext as Traceparent};
 }

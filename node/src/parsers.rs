@@ -66,7 +66,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("device_path", |bytes| {
         drop(rc_node_client::describe::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
-    ("env_blob", |bytes| drop(rc_node_model::privacy::read_env_blob(bytes))),
+    ("env_blob", |bytes| drop(rc_node_model::task::privacy::read_env_blob(bytes))),
     ("env_file", rc_node_client::describe::env_file::fuzz_env_file),
     ("native_header", rc_node_client::deliver::fuzz_native_header),
     ("database_log", rc_node_client::deliver::fuzz_database_log),
@@ -153,22 +153,22 @@ fn task_request(bytes: &[u8]) {
     };
 
     for request in requests {
-        drop(rc_node_model::privacy::PrivateInputs::of(&request));
+        drop(rc_node_model::task::privacy::PrivateInputs::of(&request));
         let Ok(task) = request.into_task(&|_| Err("nobody".to_owned())) else { continue };
         let spec = rc_scheduler::wire::encode_spec(&task.spec);
         let decoded: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);
         assert_eq!(decoded.ok().as_ref(), Some(&task.spec), "the task changed");
-        rc_node_model::task_limits::SandboxOptions::of(&task.spec.extra).needs();
+        rc_node_model::task::limits::SandboxOptions::of(&task.spec.extra).needs();
     }
 }
 
 fn outcome_body(bytes: &[u8]) {
-    use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
+    use rc_node_model::command::inline_files::{InlineFiles, OUTPUTS_FIELD};
     let _ = rc_node_store::blobs::BodyBlobs::of(bytes);
     if let Some((files, _)) = InlineFiles::split(bytes, OUTPUTS_FIELD) {
         files.hashes().for_each(|hash| drop(files.get(&hash.to_string())));
     }
-    rc_node_model::task_limits::SandboxOptions::of(bytes).tighten(rc_node_model::task_limits::TaskLimits::default());
+    rc_node_model::task::limits::SandboxOptions::of(bytes).tighten(rc_node_model::task::limits::TaskLimits::default());
 }
 
 /// A flow in each file format. An accepted flow must survive conversion to JSON.
@@ -196,7 +196,7 @@ fn flow_file(bytes: &[u8]) {
 
 /// A payload with placeholders and the results that fill them. Filled JSON must still be JSON.
 fn placeholders(bytes: &[u8]) {
-    use rc_node_model::interpolate::{fill, references};
+    use rc_node_model::json::interpolate::{fill, references};
     let text = String::from_utf8_lossy(bytes);
     // The input is a payload, then `---`, then the result of the task `a`. Without `---`, a fixed result is used.
     let (payload, body) =

@@ -5,7 +5,7 @@ use futures_util::{Stream, StreamExt, stream};
 use rc_node_client::client::ApiClient;
 use rc_node_model::api::{AcceptedView, GB_BYTES};
 use rc_node_model::routes::SUBMIT;
-use rc_node_model::task_error::ErrorClass;
+use rc_node_model::task::error::ErrorClass;
 use rc_scheduler::Priority;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

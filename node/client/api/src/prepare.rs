@@ -23,7 +23,7 @@ use crate::deliver::{JobReceipt, WaitingResults};
 use crate::describe::CommandSpec;
 use crate::{ClientPolicy, FilesError, InlineScope, LocalNode};
 use rc_node_base::system::programs::{programs_in, version_of};
-use rc_node_model::inline_files::InlineRoom;
+use rc_node_model::command::inline_files::InlineRoom;
 use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
 use rc_scheduler::{RerunCause, RunSandboxes, TaskTraits, may_rerun};
 

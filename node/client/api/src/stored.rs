@@ -8,7 +8,7 @@ use crate::client::{ApiClient, ClientError, TransferError, download, upload_as};
 use crate::notices::{NoticeKind, NoticeLog};
 use crate::system;
 use rc_node_model::api::{BlobList, BlobView};
-use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command::payload::CommandFile;
 use rc_node_model::routes::MISSING_BLOBS;
 use rc_node_tree::{
     BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, TreeRoot, TreeSelection, UnpackOptions, UploadSource,

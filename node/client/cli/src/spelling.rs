@@ -1,7 +1,7 @@
 //! The one spelling that help and hints teach, where several work.
 
 use clap::{Args, Command};
-use rc_node_model::request::requirements::RequirementsRequest;
+use rc_node_model::task::request::requirements::RequirementsRequest;
 
 /// The verbs that do the same as `jobs`, `show`, `wait` or `cancel`.
 const DUPLICATES: [&str; 5] = ["batch ls", "batch show", "batch cancel", "flow ls", "flow show"];

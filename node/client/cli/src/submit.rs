@@ -14,12 +14,12 @@ use crate::software;
 use rc_node_base::text::mentions;
 use rc_node_client::follow::job_view;
 use rc_node_model::api::{AcceptedView, BatchAccepted, new_batch_id};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::compat;
 use rc_node_model::endpoint::ApiCall;
-use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::request::TaskRequest;
+use rc_node_model::task::trace::TraceContext;
 use rc_scheduler::ErrorClass;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use crate::facts::DoctorInputs;
 use crate::finding::DoctorFinding;
-use rc_node_model::task_limits;
+use rc_node_model::task::limits;
 use rc_scheduler::{Blocked, shell_word};
 
 /// The strongest level of the sandbox.
@@ -91,7 +91,7 @@ fn commands(facts: &DoctorInputs) -> Option<DoctorFinding> {
 
 /// A sandbox that could use control groups has them.
 fn control_groups(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let limits_cpu = facts.me()?.enforces.iter().any(|limit| limit == task_limits::CPU);
+    let limits_cpu = facts.me()?.enforces.iter().any(|limit| limit == limits::CPU);
     (facts.status.sandbox_level? > 0 && !limits_cpu).then(|| {
         let cause = "the node has no control group for CPU time, so commands with --cpu-limit go to other devices";
         let advice = "systemd gives one to a service of the system: `sudo rc-node service install`";

@@ -11,8 +11,8 @@ use rc_node_model::api::{BatchAccepted, ExplainRowView, JSON_LINES, PeerView, St
 use rc_node_model::conventions::LANE_LABEL;
 use rc_node_model::map_job::DetachedCommands;
 use rc_node_model::reasons::ReasonKind;
-use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{EXPLAIN, PEERS, STORES, SUBMIT_BATCH, StoresQuery};
+use rc_node_model::task::request::TaskRequest;
 use rc_node_outcome::task_end::is_end;
 use std::collections::VecDeque;
 use std::ffi::OsString;

@@ -1,6 +1,6 @@
 //! Signals that a `map` is being detached, so that its commands are left to the cluster.
 
-use rc_node_model::inline_files::InlineRoom;
+use rc_node_model::command::inline_files::InlineRoom;
 use rc_node_model::map_job::LISTED_COMMANDS_MAX;
 use std::cell::Cell;
 use tokio::sync::Notify;

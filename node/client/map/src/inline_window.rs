@@ -1,7 +1,7 @@
 //! Limits the small files that are inlined into the tasks of a `map`. Every replica of a task gets these files, even if the
 //! command runs locally, so they could saturate a slow link. A blob goes only to the device that needs it.
 
-use rc_node_model::inline_files::InlineRoom;
+use rc_node_model::command::inline_files::InlineRoom;
 
 /// The minimum, initial and maximum limit on the inlined bytes in flight.
 const WINDOW_MIN: u64 = 8 << 10;

@@ -9,7 +9,7 @@ use crate::system::{file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FolderHints};
 use rc_node_client::LocalNode;
 use rc_node_client::prepare::{below_home, folder_links, folder_origin, folder_summary, preferred_platform};
-use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command::payload::CommandFile;
 use rc_node_model::task_types::folder::FolderOrigin;
 use rc_node_tree::{BlobSink, CACHE_MARKS, InputVersion, TreeEntry, TreeSelection, find_entries};
 use rc_scheduler::BlobHash;

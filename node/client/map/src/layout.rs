@@ -14,7 +14,7 @@ use rc_node_client::describe::input::without_data;
 use rc_node_client::describe::replacement::replaced_for_group;
 use rc_node_client::describe::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
 use rc_node_client::system::{self, file_name, path_bytes};
-use rc_node_model::data_entry::DataEntry;
+use rc_node_model::command::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
 use std::collections::{BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};

@@ -34,15 +34,15 @@ use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::{CommandSpec, NO_HASH, SentFile, StdinSpec, list_files, stand_in};
 use rc_node_client::prepare::InputStager;
 use rc_node_model::api::{GB_BYTES, ResultView};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::data_entry::DataEntry;
+use rc_node_model::command::inline_files::InlineInputs;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::BEGAN_LABEL;
-use rc_node_model::data_entry::DataEntry;
-use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::job::{
     FILES_LABEL, FOLLOWING_LABEL, JOB_LABEL, MAP_LABEL, NUMBER_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX,
     detached_batch_name,
 };
-use rc_node_model::request::TaskRequest;
+use rc_node_model::task::request::TaskRequest;
 use rc_node_model::task_types::cache::CacheUse;
 use rc_node_model::task_types::folder::FolderOrigin;
 use rc_scheduler::{BatchId, RerunCause, RunSandboxes, TaskTraits, may_rerun};

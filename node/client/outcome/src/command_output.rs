@@ -4,10 +4,10 @@ use crate::error::{CliError, ExitKind};
 use data_encoding::BASE64;
 use rc_node_client::client::{ApiClient, download};
 use rc_node_model::api::ResultView;
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::command_result::ResultOutput;
-use rc_node_model::output::STREAM_BYTES_MAX;
-use rc_node_model::removal::files_removed;
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::result::ResultOutput;
+use rc_node_model::task::output::STREAM_BYTES_MAX;
+use rc_node_model::task::removal::files_removed;
 use rc_scheduler::Status;
 
 /// One stream of a command's output.

@@ -19,7 +19,7 @@ use crate::handle::weak_handle::WeakHandle;
 use crate::tasks::guests::GuestLookup;
 use rc_node_device::name::DeviceName;
 use rc_node_model::reports::DriverError;
-use rc_node_model::trace::TraceIds;
+use rc_node_model::task::trace::TraceIds;
 use rc_node_runner::live::LiveFeeds;
 use rc_node_runner::programs::ProgramSurvey;
 use rc_node_store::blobs::BlobRepository;

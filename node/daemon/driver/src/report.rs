@@ -22,8 +22,8 @@ pub(crate) use times::newest_first;
 
 use crate::attempts::long_runs;
 use rc_node_model::reasons::ReasonKind;
-use rc_node_model::removal::is_removed;
 use rc_node_model::reports::TaskReport;
+use rc_node_model::task::removal::is_removed;
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{
     Bytes, ClockTimes, ErrorClass, FactRecord, FoundTask, LiveState, ResolvedState, SchedulerView, TaskId, TaskSpec,

@@ -18,7 +18,7 @@ use crate::submit::task_data::note_for_placement;
 use rc_node_base::clock;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::reports::DriverError;
-use rc_node_model::trace::{self, TaskTrace, TraceContext};
+use rc_node_model::task::trace::{self, TaskTrace, TraceContext};
 use rc_node_store::blobs::{BlobRepository, OwedCopies, PinGuard};
 use rc_node_telemetry::otlp::of_submit;
 use rc_scheduler::{BatchId, BlobRef, Bytes, DeviceId, NewTask, PAYLOAD_BYTES_MAX};

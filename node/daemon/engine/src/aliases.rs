@@ -15,7 +15,7 @@ use rc_node_base::text::mentions;
 use rc_node_driver::hooks::TaskObserver;
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
 use rc_node_model::job::{JobLabels, JobRef};
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_scheduler::SchedulerView;

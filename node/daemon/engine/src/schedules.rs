@@ -26,8 +26,8 @@ use rc_node_model::api::{
 use rc_node_model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleSpec};
 use rc_node_model::conventions::SECONDS_MAX;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::request::quantities::with_numbers;
 use rc_node_model::schedule::{DueTimes, canonical, own_zone};
+use rc_node_model::task::request::quantities::with_numbers;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 use rc_scheduler::schedule::{Missed, Overlap, ScheduleEdit};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};

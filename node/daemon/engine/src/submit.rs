@@ -13,7 +13,7 @@ use crate::operations::earlier_releases::{choose_forms, without_timeout};
 use convert::convert;
 use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::trace::TraceContext;
 use rc_scheduler::{NewTask, TaskId};
 
 /// How tasks, a batch or a flow are submitted.

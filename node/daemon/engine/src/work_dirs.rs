@@ -1,7 +1,7 @@
 //! Deletes kept work directories when their task's files are removed, and when the disk needs room.
 
 use rc_node_driver::hooks::{DiskCache, TaskObserver};
-use rc_node_model::removal::{is_removed, removed_round};
+use rc_node_model::task::removal::{is_removed, removed_round};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{Fact, SchedulerView, TaskId};
 

@@ -1,7 +1,7 @@
 //! The way in which a node reads a URL of a command's `data`. Does not know whether this program was built with HTTP.
 
 use async_trait::async_trait;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use std::pin::Pin;
 use tokio::io::AsyncRead;
 

@@ -28,8 +28,8 @@ use tracing::Instrument;
 
 use crate::handlers::HandlerRegistry;
 use rc_node_handler::{AttemptSettings, BlobAccess, TaskInfo, TaskSink};
-use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_limits::{SandboxOptions, TaskLimits};
+use rc_node_model::task::error::{ErrorClass, TaskError};
+use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
 use run::RunningAttempt;
 
 /// Limits of an executor.

@@ -83,7 +83,7 @@ mod tests {
     use crate::handlers::sleep::SleepHandler;
     use crate::handlers::system_info::SystemInfo;
     use rc_node_handler::TaskContext;
-    use rc_node_model::task_error::TaskError;
+    use rc_node_model::task::error::TaskError;
     use serde_json::Value;
 
     struct Render;

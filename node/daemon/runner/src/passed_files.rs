@@ -2,10 +2,10 @@
 //! a result has neither these nor the files in its archive.
 
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::command_result::ResultFiles;
-use rc_node_model::interpolate::{InterpolationError, references};
-use rc_node_model::placeholder::{PathStep, ResultReference, StringPart, parts};
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::result::ResultFiles;
+use rc_node_model::json::interpolate::{InterpolationError, references};
+use rc_node_model::json::placeholder::{PathStep, ResultReference, StringPart, parts};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -155,7 +155,7 @@ fn with_variable(mut payload: Value, details: &InputDetails) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_node_model::interpolate::fill;
+    use rc_node_model::json::interpolate::fill;
     use serde_json::json;
 
     fn passed(task_type: &str, payload: &Value, more: &Value) -> Result<Value, String> {

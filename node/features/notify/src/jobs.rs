@@ -6,8 +6,8 @@ use rc_node_model::api::{DeviceNames, ScheduleTrouble, input};
 use rc_node_model::conventions::{NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, WATCHED_TIME};
 use rc_node_model::job::{JobId, JobRef};
 use rc_node_model::reports::TaskReport;
-use rc_node_model::task_metadata::TaskMetadata;
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::metadata::TaskMetadata;
+use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::{BatchId, TaskId, TaskSpec, shell_word};
 use serde_json::json;
 

@@ -310,7 +310,7 @@ pub(super) fn scripts(
 pub(super) fn warm_scripts(
     handlers: &BTreeMap<String, HandlerLayer>,
 ) -> Result<BTreeMap<String, Duration>, SettingsError> {
-    let time = |(name, text): (&String, &String)| match rc_node_model::warm::parse_idle_time(text) {
+    let time = |(name, text): (&String, &String)| match rc_node_model::task::warm::parse_idle_time(text) {
         Ok(time) => Ok((name.clone(), time)),
         Err(why) => Err(SettingsError::new("handlers", name, format!("`warm` {why}"))),
     };

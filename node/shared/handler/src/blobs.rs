@@ -2,7 +2,7 @@
 
 use super::context::TaskContext;
 use async_trait::async_trait;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;

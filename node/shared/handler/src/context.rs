@@ -5,7 +5,7 @@
 
 use rc_node_base::locks::locked;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_model::output::OutputStream;
+use rc_node_model::task::output::OutputStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::blobs::BlobAccess;
 use super::settings::AttemptSettings;
 use super::suspension::SuspensionState;
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::limits::TaskLimits;
 
 /// Identifies the attempt that a handler runs.
 #[derive(Debug, Clone, Default)]

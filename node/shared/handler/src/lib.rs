@@ -10,13 +10,13 @@ mod suspension;
 
 pub use blobs::BlobAccess;
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
-pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
+pub use rc_node_model::task::output::{OutputStream, STREAM_BYTES_MAX};
 pub use settings::{AttemptScope, AttemptSettings, CacheScope, CpuDemandReporter, OtherDevice, RerunOptions};
 pub use suspension::{SuspensionChanges, SuspensionState, SuspensionTerms};
 
 use async_trait::async_trait;
-use rc_node_model::payload_fields::PassedOn;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::json::payload_fields::PassedOn;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::built_in;
 use serde_json::Value;
 
@@ -81,6 +81,6 @@ pub trait TaskHandler: Send + Sync {
     ///
     /// # Errors
     /// The class of the error decides whether the task is retried, see
-    /// [`ErrorClass::is_retryable`](rc_node_model::task_error::ErrorClass::is_retryable).
+    /// [`ErrorClass::is_retryable`](rc_node_model::task::error::ErrorClass::is_retryable).
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError>;
 }

@@ -39,17 +39,17 @@ mod tests;
 
 pub use crate::catalog::{MODULE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, TEMPLATE_KEPT_AS, is_system_task};
 pub use crate::conventions::{BUILT_IN_TYPES, NO_TIMEOUT, PURE_TASK_TYPES, SECONDS_MAX};
-pub use crate::interpolate::used_names;
-pub use crate::number_literals::{holds_text, is_meant_as_text, keep_spelling};
+pub use crate::json::interpolate::used_names;
+pub use crate::json::number_literals::{holds_text, is_meant_as_text, keep_spelling};
 pub use crate::reasons::{AttemptEnd, CodedReason, ReasonKind};
-pub use crate::request::head::BatchHead;
-pub use crate::request::links::TaskLinks;
-pub use crate::request::number::InvalidRequest;
-pub use crate::request::priority::parse_priority;
-pub use crate::request::registered::{RegisteredModule, check_type, mistyped};
-pub use crate::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
-pub use crate::request::{TaskRequest, current_name, noted_batch, task_fields};
 pub use crate::states::{DeviceState, OpenAttempt, SkippedRun};
+pub use crate::task::request::head::BatchHead;
+pub use crate::task::request::links::TaskLinks;
+pub use crate::task::request::number::InvalidRequest;
+pub use crate::task::request::priority::parse_priority;
+pub use crate::task::request::registered::{RegisteredModule, check_type, mistyped};
+pub use crate::task::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
+pub use crate::task::request::{TaskRequest, current_name, noted_batch, task_fields};
 pub use arrival::{ArrivalQuery, ArrivalView};
 pub use batch::{
     BATCH_BYTES_MAX, BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN,

@@ -2,10 +2,10 @@
 //! owner grants. A command with a field that older versions do not know requires that permission, so coordinators of all
 //! versions keep it away from older devices.
 
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
+use crate::command::software_request::SoftwareRequest;
 use crate::compat::NodeRelease;
-use crate::request::TaskRequest;
-use crate::software_request::SoftwareRequest;
+use crate::task::request::TaskRequest;
 use crate::task_types::volume::VolumeUse;
 use crate::task_types::{checkpoint, places};
 use rc_node_base::text::mentions;
@@ -222,7 +222,7 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     if needs_data && mentions(payload, b"\"url\"") {
         let data = CommandPayload::decode(payload).data.read().unwrap_or_default();
         let mut urls = data.iter().filter_map(|entry| entry.url.as_deref());
-        required.extend(urls.any(crate::data_entry::has_later_parts).then_some(PROJECTS_CAPABILITY));
+        required.extend(urls.any(crate::command::data_entry::has_later_parts).then_some(PROJECTS_CAPABILITY));
     }
 
     // An escape may spell a field's name in another way.
@@ -257,8 +257,10 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
 mod tests {
     use super::*;
     use crate::flow::definition::{FLOW_FIELDS, TOP_FIELDS};
-    use crate::request::fields::fields_of;
-    use crate::request::{requirements::RequirementsRequest, retry::RetryRequest, sandbox::SandboxRequest};
+    use crate::task::request::fields::fields_of;
+    use crate::task::request::requirements::RequirementsRequest;
+    use crate::task::request::retry::RetryRequest;
+    use crate::task::request::sandbox::SandboxRequest;
     use std::collections::BTreeSet;
 
     #[test]

@@ -8,12 +8,12 @@ mod stamps;
 pub use schedule::{DoneMark, ScheduleRun, ScheduleSpec, StoredScheduleLog};
 pub use stamps::{removal_request, version_of};
 
-use super::task_metadata::TaskMetadata;
 use crate::api::ScheduledWork;
 use crate::reports::TaskReport;
-use crate::request::number::InvalidRequest;
-use crate::request::registered::RegisteredModule;
 use crate::serve::ServiceKind;
+use crate::task::metadata::TaskMetadata;
+use crate::task::request::number::InvalidRequest;
+use crate::task::request::registered::RegisteredModule;
 use rc_node_base::suggest::nearest;
 use rc_scheduler::catalog::{EntryHistory, EntryStamps};
 use rc_scheduler::{BlobRef, Status, TaskId, TaskSpec};
@@ -342,7 +342,7 @@ impl<K: CatalogKind> NewEntry<'_, K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::TaskRequest;
+    use crate::task::request::TaskRequest;
 
     /// The `extra` and the payload of the task that stores an entry.
     fn stored<K: CatalogKind>(entry: &NewEntry<'_, K>) -> [String; 2] {

@@ -10,9 +10,9 @@
 //! | the endings of the entries of `files_skipped` | clients up to 0.5.0 do not read `files_skipped_kinds` |
 
 use crate::api::{ExplainRowView, ResultView};
-use crate::command_payload::CommandPayload;
-use crate::command_result::{MissingSoftware, SkipKind};
-use crate::interpolate::has_result_in_script;
+use crate::command::payload::CommandPayload;
+use crate::command::result::{MissingSoftware, SkipKind};
+use crate::json::interpolate::has_result_in_script;
 use crate::problem::{ApiProblem, ErrorCode};
 use crate::reasons::ReasonKind;
 use crate::reports::PeerReport;

@@ -2,8 +2,8 @@
 //! stands for none, the blobs in a payload, and how a task is treated that is not kept for long.
 
 use crate::capabilities::is_capability;
-use crate::secrets::SECRET_PREFIX;
-use crate::task_metadata::TaskMetadata;
+use crate::command::secrets::SECRET_PREFIX;
+use crate::task::metadata::TaskMetadata;
 use crate::task_types::BUILT_IN;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use rc_node_base::text::mentions;

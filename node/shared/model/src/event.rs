@@ -1,6 +1,6 @@
 //! Events and their kinds.
 
-use crate::trace::TraceId;
+use crate::task::trace::TraceId;
 use rc_scheduler::{DeviceId, Epoch, ErrorClass, Status, TaskId};
 use std::fmt;
 use std::str::FromStr;

@@ -1,6 +1,6 @@
 //! The events that a follower of a task's output receives.
 
-use crate::output::OutputStream;
+use crate::task::output::OutputStream;
 use rc_node_base::usage::ResourceUsage;
 use rc_scheduler::{DeviceId, Epoch, Status};
 use serde::{Deserialize, Serialize};

@@ -62,10 +62,10 @@ pub fn summary(view: &BatchView, devices: &BTreeMap<String, u32>) -> String {
 #[serde(default, deny_unknown_fields)]
 pub struct MapJobRequest {
     /// A name for people.
-    #[cfg_attr(test, schemars(length(min = 1, max = crate::request::WORD_BYTES_MAX)))]
+    #[cfg_attr(test, schemars(length(min = 1, max = crate::task::request::WORD_BYTES_MAX)))]
     pub name: Option<String>,
     /// The command line as it was typed.
-    #[cfg_attr(test, schemars(length(max = crate::request::head::DESCRIPTION_BYTES_MAX)))]
+    #[cfg_attr(test, schemars(length(max = crate::task::request::head::DESCRIPTION_BYTES_MAX)))]
     pub description: Option<String>,
     /// The id of the agent's task, if the job has one.
     pub agent: Option<String>,

@@ -36,9 +36,9 @@ pub(crate) struct RouteDescription {
 #[schemars(deny_unknown_fields)]
 #[expect(dead_code, reason = "only describes the fields")]
 pub(crate) struct FlowRequest {
-    #[schemars(length(min = 1, max = crate::request::WORD_BYTES_MAX))]
+    #[schemars(length(min = 1, max = crate::task::request::WORD_BYTES_MAX))]
     name: Option<String>,
-    #[schemars(length(max = crate::request::head::DESCRIPTION_BYTES_MAX))]
+    #[schemars(length(max = crate::task::request::head::DESCRIPTION_BYTES_MAX))]
     description: Option<String>,
     /// The variables and their values; `null` if `set` must give one.
     variables: Option<Map<String, Value>>,

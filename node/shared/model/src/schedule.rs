@@ -5,7 +5,7 @@ mod when;
 
 pub use when::canonical;
 
-use super::request::number::InvalidRequest;
+use crate::task::request::number::InvalidRequest;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use croner::{Cron, CronError};
 use jiff::civil::DateTime;

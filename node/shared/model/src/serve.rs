@@ -4,8 +4,8 @@
 //! idempotency key, so every device that submits it makes the same task.
 
 use crate::catalog::CatalogKind;
-use crate::request::number::InvalidRequest;
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
+use crate::task::request::number::InvalidRequest;
 use data_encoding::BASE64;
 use rc_scheduler::service::{READY_WORDS, ReplicaId, ReplicaRange, ReplicaStage};
 use rc_scheduler::{NewTask, TEXT_BYTES_MAX, TaskSpec, wire};

@@ -4,7 +4,7 @@
 //! The command line and the node look tasks and jobs up in their own ways, through [`TargetLookup`].
 
 use crate::api::{BatchView, TaskDetail};
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
 use crate::job::{JobKind, JobLabels, job_of_agent};
 use crate::problem::{ApiProblem, ErrorCode};
 use rc_node_base::names::is_same;

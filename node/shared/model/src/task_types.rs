@@ -20,8 +20,8 @@ pub mod volume;
 #[cfg(feature = "wasm")]
 pub mod wasm;
 
-use super::payload_fields::{PayloadCheck, PayloadFields};
-use super::quantity::QuantityKind::{self, Seconds, Switch};
+use crate::json::payload_fields::{PayloadCheck, PayloadFields};
+use crate::task::quantity::QuantityKind::{self, Seconds, Switch};
 use rc_scheduler::WhyNot;
 use serde_json::Value;
 

@@ -13,7 +13,7 @@ use rc_node_base::system::local;
 use rc_node_model::endpoint::ApiCall;
 use rc_node_model::headers::TIME_HEADER;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::trace::TraceContext;
 use rc_node_streams::tunnel::TunnelClient;
 use rc_scheduler::BatchId;
 use serde::de::DeserializeOwned;

@@ -4,7 +4,7 @@
 use super::GivenFlags;
 use super::stayed::ignored_hint;
 use rc_node_model::api::ResultView;
-use rc_node_model::command_result::HINT_FIELD;
+use rc_node_model::command::result::HINT_FIELD;
 use rc_node_model::reasons::{PastSuspension, Repetition};
 use rc_scheduler::Status;
 use std::fmt;

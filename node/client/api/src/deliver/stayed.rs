@@ -8,7 +8,7 @@ use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
 use rc_node_guess::errors::missing_program::unfound_by_other_programs;
 use rc_node_guess::errors::paths::{fields_of, missing_absolute_path, words_of};
-use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, VIRTUAL_ENVIRONMENT_ADVICE};
+use rc_node_model::command::software_request::{CALL_BY_NAME_ADVICE, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_scheduler::shell_word;
 use std::path::{Path, PathBuf};
 

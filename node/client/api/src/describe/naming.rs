@@ -4,7 +4,7 @@ use super::input::is_below;
 use crate::error::FilesError;
 use crate::system::{self, path_bytes};
 use rc_node_base::file_details::BytePath;
-use rc_node_model::data_entry::DataEntry;
+use rc_node_model::command::data_entry::DataEntry;
 use rc_node_model::task_types::places::absolute_path;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};

@@ -4,7 +4,7 @@
 
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
-use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use rc_node_model::command::payload::{CommandFile, CommandPayload};
 use serde_json::value::RawValue;
 use std::fs::Metadata;
 use std::path::Path;

@@ -22,7 +22,9 @@ use rc_node_base::durable::{self, Survives};
 use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::text::{self, NotText, strip_os_error_code};
-use rc_node_model::software_request::{BYTES_MAX, CONSTRAINT, InvalidSoftware, PIP, PIP_FILES, SoftwareRequest};
+use rc_node_model::command::software_request::{
+    BYTES_MAX, CONSTRAINT, InvalidSoftware, PIP, PIP_FILES, SoftwareRequest,
+};
 use rc_node_packages::image_name::{ARCHIVE_BYTES_MAX, IMAGE};
 use rc_node_packages::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use std::fs::File;

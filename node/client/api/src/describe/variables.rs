@@ -6,7 +6,7 @@ use super::CommandSpec;
 use rc_node_guess::shell::ShellLine;
 use rc_node_guess::shell::values::{WordUse, uses};
 use rc_node_guess::words::variables::unsent_variables;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 
 /// The notice for an unsent variable, if it is exported here.
 pub(super) fn notice_if_exported(name: &str) -> Option<String> {

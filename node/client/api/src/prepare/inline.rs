@@ -1,6 +1,6 @@
 //! Reads a small file that travels inside its task.
 
-use rc_node_model::inline_files::InlineInputs;
+use rc_node_model::command::inline_files::InlineInputs;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 
@@ -29,7 +29,7 @@ pub fn read_inline(inputs: &mut InlineInputs, file: &File, metadata: &Metadata) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_node_model::inline_files::InlineRoom;
+    use rc_node_model::command::inline_files::InlineRoom;
     use std::io::Write;
 
     #[test]

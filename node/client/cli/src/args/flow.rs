@@ -4,7 +4,7 @@ use super::batch::{SubmissionFlags, WaitFlag};
 use super::verbs::{OutputArgs, id};
 use clap::{Args, Subcommand, ValueEnum};
 use rc_node_model::flow::graph::DiagramFormat;
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::trace::TraceContext;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\

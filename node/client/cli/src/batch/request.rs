@@ -30,9 +30,9 @@ use rc_node_model::api::{
     BATCH_BYTES_MAX, BatchHead, InvalidRequest, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, parse_batch,
     unseen_device,
 };
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::LANE_LABEL;
-use rc_node_model::request::TaskRequest;
+use rc_node_model::task::request::TaskRequest;
 use rc_node_table::ParameterTable;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use crate::client::ApiClient;
 use crate::output::OutputStyle;
 use rc_node_base::units::show_size;
 use rc_node_model::api::{ResultView, WorkDirView};
-use rc_node_model::command_result::KEPT_FIELD;
+use rc_node_model::command::result::KEPT_FIELD;
 use rc_node_model::routes::{WORK_DIR, WorkDirQuery};
 use std::time::Duration;
 

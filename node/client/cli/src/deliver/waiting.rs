@@ -121,7 +121,7 @@ async fn state_of(client: &mut ApiClient, waiting: &WaitingResults) -> WaitingSt
     row.fetch_line = Some(format!("rc-node {line}"));
     row.kind = "task".to_owned();
     if let Ok(task) = client.call(TASK.of(id).query(&NOT_LIVE)).await {
-        row.name = rc_node_model::task_metadata::TaskMetadata::decode(
+        row.name = rc_node_model::task::metadata::TaskMetadata::decode(
             task.extra.as_ref().map_or("", |json| json.get()).as_bytes(),
         )
         .name

@@ -11,10 +11,10 @@ pub(crate) use submit::SubmitTasks;
 
 use crate::error::{CliError, ExitKind};
 use rc_node_model::api::{ExtraRequest, InvalidRequest, TaskRequests, parse_json, parse_tasks, unseen_device};
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::request::TaskRequest;
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::task::request::TaskRequest;
+use rc_node_model::task::trace::TraceContext;
 use rc_node_model::task_types::built_in;
-use rc_node_model::trace::TraceContext;
 use rc_scheduler::shell_word;
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -9,7 +9,7 @@ use crate::args::{ExecOnlyFlags, SubmitArgs};
 use crate::error::CliError;
 use rc_node_base::units::parse_duration;
 use rc_node_guess::words::typed::has_shell_syntax;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::task_types::{built_in, is_type_name};
 use serde_json::{Map, Value};
 use std::ffi::OsString;

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::session::NodeSession;
 use crate::submit::agent_task::{InputFlag, StoredPath, store};
 use rc_node_client::describe::{DevicePath, as_data};
-use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use rc_node_model::command::payload::{CommandFile, CommandPayload};
 
 /// The inputs of a command that are files of other devices, each with its name for the command.
 #[derive(Default)]

@@ -10,7 +10,7 @@ use crate::session::NodePaths;
 use crate::system;
 use rc_node_client::prepare::{STDIN, may_start_again_with_program};
 use rc_node_model::api::ResultView;
-use rc_node_model::request::TaskRequest;
+use rc_node_model::task::request::TaskRequest;
 use rc_scheduler::{Status, TaskTraits};
 use std::io::{self, Seek, SeekFrom};
 use std::path::Path;

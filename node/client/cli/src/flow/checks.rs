@@ -6,7 +6,7 @@ use crate::progress::ProgressReporter;
 use rc_node_client::describe::check_outs;
 use rc_node_guess::shell::values::ValueSource;
 use rc_node_guess::words::paths::mentions;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::flow::{FlowFileError, FlowPlan, PlannedTask};
 
 /// The parts of a command that the checks need; empty for other tasks.

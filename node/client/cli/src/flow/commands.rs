@@ -3,7 +3,7 @@
 use crate::args::CommandFlags;
 use crate::error::CliError;
 use crate::prepare::programs::{AddedSoftware, ProgramSupply, expand_software};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::flow::DocumentNode;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use serde_json::json;

@@ -15,7 +15,7 @@ use rc_node_client::describe::path_and_name;
 use rc_node_client::describe::software_lists::ListedSoftware;
 use rc_node_client::prepare::{InlineShare, InputStager, JobOutline, PreparedJob};
 use rc_node_client::system::database_log;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::flow::plan::{FILES_FIELD, MOVED_FIELD};
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};

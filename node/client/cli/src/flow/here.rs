@@ -2,7 +2,7 @@
 
 use super::commands::command_payloads;
 use crate::progress::ProgressReporter;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowPlan};
 use rc_node_model::task_types::folder::{ALL_CHANGES, FolderOrigin};

@@ -19,7 +19,7 @@ use crate::session::NodeSession;
 use rc_node_client::follow::JobFollower;
 use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::endpoint::ApiEndpoint;
 use rc_node_model::map_job::MapJobView;
 use rc_node_model::routes::{

@@ -14,10 +14,10 @@ use crate::width::prose_for_stderr;
 use rc_node_client::deliver::COMPARED_BYTES;
 use rc_node_client::follow::{OutputGaps, read_log};
 use rc_node_model::api::LogView;
+use rc_node_model::command::stop_notice;
 use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
-use rc_node_model::stop_notice;
 use rc_scheduler::{ErrorClass, Status};
 use shown_output::ShownOutput;
 

@@ -1,6 +1,6 @@
 //! Splits what a task was given besides its work into the parts that people read and the rest.
 
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 

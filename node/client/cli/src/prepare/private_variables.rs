@@ -8,8 +8,8 @@ use rc_node_client::describe::env_file::EnvVariables;
 use rc_node_model::api::PeerView;
 use rc_node_model::compat::takes_env_blob;
 use rc_node_model::member_role::MembershipRole;
-use rc_node_model::privacy::PRIVATE_NAMES_VARIABLE;
 use rc_node_model::routes::PEERS;
+use rc_node_model::task::privacy::PRIVATE_NAMES_VARIABLE;
 
 /// A private variable that only serves to make its task private.
 const PROJECT_VARIABLE: &str = "RC_PRIVATE_PROJECT";

@@ -5,7 +5,7 @@ use super::ProgressReporter;
 use super::bar::TransferBar;
 use crate::client::{ApiClient, bytes_moved};
 use rc_node_model::api::{ArrivalQuery, ArrivalView};
-use rc_node_model::command_result::ResultFiles;
+use rc_node_model::command::result::ResultFiles;
 use rc_node_model::routes::ARRIVAL;
 use rc_node_tree::bytes_hashed;
 use std::cell::RefCell;

@@ -7,9 +7,9 @@ use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::progress::{ProgressReporter, TransferBar};
 use rc_node_model::api::{SoftwareActivityView, TaskDetail};
+use rc_node_model::command::software_request::{CONSTRAINT, GPU_BUILD, PIP_FILES, SoftwareRequest};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
-use rc_node_model::software_request::{CONSTRAINT, GPU_BUILD, PIP_FILES, SoftwareRequest};
 use rc_node_packages::further_packages::{LIBRARIES_SUFFIX, PREFER, PROGRAM};
 use std::time::Duration;
 

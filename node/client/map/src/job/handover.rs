@@ -12,8 +12,8 @@ use crate::trees::{JobInputs, PlacedTree};
 use crate::uploads::FileSnapshot;
 use crate::work::MapContext;
 use rc_node_client::ShortHash;
-use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, RESULT, TASK};
+use rc_node_model::task::request::TaskRequest;
 use rc_scheduler::{RerunCause, Status};
 
 impl MapJob<'_> {

@@ -3,7 +3,7 @@
 use crate::journal::JournalEntry;
 use crate::notices::PendingNotice;
 use crate::sent::SentCommand;
-use rc_node_model::request::TaskRequest;
+use rc_node_model::task::request::TaskRequest;
 use rc_node_outcome::command_output::CommandOutput;
 use rc_node_outcome::task_end::TaskRun;
 

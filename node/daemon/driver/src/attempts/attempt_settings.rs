@@ -8,16 +8,16 @@ use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, Re
 use rc_node_model::capabilities::{
     CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY,
 };
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, is_followed, keeps_files};
-use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::job::JobRef;
-use rc_node_model::privacy::is_private;
-use rc_node_model::task_limits::SandboxOptions;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::guest_mark::marked_guest;
+use rc_node_model::task::limits::SandboxOptions;
+use rc_node_model::task::metadata::TaskMetadata;
+use rc_node_model::task::privacy::is_private;
+use rc_node_model::task::warm::affinity_key;
 use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
-use rc_node_model::warm::affinity_key;
 use rc_node_store::blobs::TaskParties;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};

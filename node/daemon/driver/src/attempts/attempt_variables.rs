@@ -1,9 +1,9 @@
 //! The environment variables that describe an attempt's device, and the attempt's share of that device.
 
+use rc_node_model::command::secrets::{APPROVAL_VARIABLE, TaskApproval};
+use rc_node_model::command::software_notes::software_of;
 use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE, PURE_TASK_TYPES, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
-use rc_node_model::secrets::{APPROVAL_VARIABLE, TaskApproval};
 use rc_node_model::serve::REPLICA_VARIABLE;
-use rc_node_model::software_notes::software_of;
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::ReplicaId;
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};

@@ -3,9 +3,9 @@
 use data_encoding::BASE64;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskPermission;
-use rc_node_model::task_error::ErrorClass as HandlerErrorClass;
-use rc_node_model::task_limits::SandboxOptions;
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::error::ErrorClass as HandlerErrorClass;
+use rc_node_model::task::limits::SandboxOptions;
+use rc_node_model::task::trace::TaskTrace;
 use rc_node_runner::executor::{self, AttemptAssignment, AttemptListener};
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{AttemptOutcome, Bytes, ErrorClass, RerunMark, StartAttempt, StopReason, TimeSpan};

@@ -5,12 +5,14 @@
 use super::preparation::PayloadError;
 use crate::submit::inline_files::store_inline_files;
 use rc_node_base::text::mentions;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::inline_files::{InlineFiles, OUTPUTS_FIELD};
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::secrets::TaskApproval;
 use rc_node_model::conventions::NOTICE_VARIABLE;
-use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
-use rc_node_model::interpolate::{InterpolationError, fill, splits_quoted_result, used_names, with_protected_results};
-use rc_node_model::number_literals::keep_spelling;
-use rc_node_model::secrets::TaskApproval;
+use rc_node_model::json::interpolate::{
+    InterpolationError, fill, splits_quoted_result, used_names, with_protected_results,
+};
+use rc_node_model::json::number_literals::keep_spelling;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs};
 use rc_scheduler::{DeviceId, StartAttempt};

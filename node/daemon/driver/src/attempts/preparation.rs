@@ -7,7 +7,7 @@ use crate::tasks::task_blobs;
 use rc_node_base::units::show_size;
 use rc_node_guess::shell::values::UnsafeValue;
 use rc_node_model::conventions::blobs_read;
-use rc_node_model::interpolate::InterpolationError;
+use rc_node_model::json::interpolate::InterpolationError;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_scheduler::{BlobHash, DeviceId, StartAttempt};
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::clock;
 use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
-use rc_node_model::task_data::note_input_sizes;
+use rc_node_model::task::data::note_input_sizes;
 use rc_scheduler::schedule::is_left_to_others;
 use rc_scheduler::{
     BatchFound, BatchId, Bytes, CommandReply, DeviceId, FactRecord, NewTask, PAYLOAD_BYTES_MAX, SchedulerInput,

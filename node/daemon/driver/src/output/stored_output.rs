@@ -4,8 +4,8 @@
 use crate::handle::DriverHandle;
 use data_encoding::BASE64;
 use rc_node_handler::{OutputStream, STREAM_BYTES_MAX};
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::command_result::ResultOutput;
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::result::ResultOutput;
 use rc_node_model::reports::TaskReport;
 use rc_node_runner::live::OutputChunk;
 use rc_node_store::blobs::BodyBlobs;

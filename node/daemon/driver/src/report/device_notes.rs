@@ -1,6 +1,6 @@
 //! Looks up what devices say about themselves in their records.
 
-use rc_node_model::software_notes::SoftwareNote;
+use rc_node_model::command::software_notes::SoftwareNote;
 use rc_scheduler::{DeviceId, ExplanationRow, SchedulerView, UnmetRequirement};
 
 /// The latest record of any device, this one included.

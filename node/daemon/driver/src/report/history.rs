@@ -7,9 +7,9 @@ use super::attempts::{attempts, holder, is_late};
 use crate::attempts::attempt_phases::AttemptPhases;
 use rc_node_base::units::show_duration;
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
-use rc_node_model::removal::removed_round;
 use rc_node_model::reports::{AttemptReport, HistoryRow};
 use rc_node_model::states::OpenAttempt;
+use rc_node_model::task::removal::removed_round;
 use rc_scheduler::{
     AttemptOutcome, ClosedFact, CommittedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, LeasedFact, ReopenedFact,
     ResolvedState, SettledFact, TaskVerdict,

@@ -5,7 +5,7 @@ use super::attempts::{attempt_leases, close_of};
 use crate::attempts::attempt_phases::AttemptPhases;
 use crate::attempts::suspensions::why_suspended;
 use crate::report::record_of;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::reasons::{AttemptEnd, PastSuspension, ReasonKind};
 use rc_node_model::task_types::checkpoint::has_checkpoints;
 use rc_scheduler::service::is_replica;

@@ -7,8 +7,8 @@ use super::stopping_replicas::stop_wait;
 use crate::handle::restart_drain::fits_after_restart;
 use crate::report::record_of;
 use rc_node_base::units::show_size;
+use rc_node_model::command::software_notes::software_wait;
 use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind};
-use rc_node_model::software_notes::software_wait;
 use rc_scheduler::reservation::{Reservation, ReservationNote};
 use rc_scheduler::service::{ReplicaId, listed_replicas};
 use rc_scheduler::{

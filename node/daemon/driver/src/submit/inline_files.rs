@@ -1,6 +1,6 @@
 //! Turns the files inside a payload or a result into blobs.
 
-use rc_node_model::inline_files::InlineFiles;
+use rc_node_model::command::inline_files::InlineFiles;
 use rc_node_store::blobs::{BlobError, BlobRepository};
 
 /// Stores the files on this device, for a reader that fetches them by their hashes.

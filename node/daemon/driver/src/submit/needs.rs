@@ -2,8 +2,8 @@
 //! uses. Mistakes do no harm, because the device that runs a task checks these needs itself.
 
 use rc_node_guess::shell::{ShellLine, line_of};
-use rc_node_model::software_notes::software_of;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::command::software_notes::software_of;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_node_model::task_types::places::split_granted;
 use rc_node_model::task_types::{PayloadNeeds, built_in};
 use rc_scheduler::{TaskNeeds, TaskSpec};

@@ -3,10 +3,10 @@
 
 use rc_node_base::text::mentions;
 use rc_node_model::conventions::blobs_read;
-use rc_node_model::interpolate::{fill, used_names};
 use rc_node_model::job::JobRef;
-use rc_node_model::task_data::{input_sizes, note_estimates, note_input_sizes, wire_sizes, work_bytes};
-use rc_node_model::warm::affinity_key;
+use rc_node_model::json::interpolate::{fill, used_names};
+use rc_node_model::task::data::{input_sizes, note_estimates, note_input_sizes, wire_sizes, work_bytes};
+use rc_node_model::task::warm::affinity_key;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
 use rc_scheduler::{

@@ -2,9 +2,9 @@
 //! worker; those two roles are *trusted*.
 
 use crate::handle::DriverHandle;
-use rc_node_model::guest_mark::marked_guest;
-use rc_node_model::privacy::is_private;
 use rc_node_model::reports::TaskReport;
+use rc_node_model::task::guest_mark::marked_guest;
+use rc_node_model::task::privacy::is_private;
 use rc_node_store::blobs::GuestTest;
 use rc_scheduler::DeviceId;
 use std::sync::Arc;

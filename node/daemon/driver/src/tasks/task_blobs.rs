@@ -5,11 +5,11 @@ use rc_node_base::disks::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, 
 use rc_node_base::text::mentions;
 use rc_node_model::catalog::BATCH_PART_KEPT_AS;
 use rc_node_model::catalog::{CatalogKind, LockKind, LockRecord};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
-use rc_node_model::guest_mark::marked_guest;
-use rc_node_model::privacy::{is_private, may_have_private_command};
-use rc_node_model::removal::is_removed;
+use rc_node_model::task::guest_mark::marked_guest;
+use rc_node_model::task::privacy::{is_private, may_have_private_command};
+use rc_node_model::task::removal::is_removed;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs, TaskBlobs, TaskParties, TaskStage};
 use rc_scheduler::catalog::ENTRY_TYPES;
 use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};

@@ -4,7 +4,7 @@ use crate::report;
 use rc_node_base::clock;
 use rc_node_model::event::{EventKind, EventRow};
 use rc_node_model::reasons::AttemptEnd;
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::{Epoch, Fact, LeaseEnd, SchedulerEvent, SchedulerView, Status, TaskId};
 
 /// Possible causes of a duplicate identity.

@@ -1,6 +1,6 @@
 //! Looks up the fields that identify a task or a device in log messages.
 
-use rc_node_model::trace::{TaskTrace, TraceId};
+use rc_node_model::task::trace::{TaskTrace, TraceId};
 use rc_scheduler::{DeviceId, SchedulerView, TaskId};
 
 /// The trace id of a task.

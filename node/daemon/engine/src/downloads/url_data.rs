@@ -8,12 +8,12 @@ use rc_node_driver::attempts::conversion;
 use rc_node_driver::attempts::preparation::{DownloadProgress, PayloadError};
 use rc_node_driver::hooks::PreparationFailure;
 use rc_node_handler::TaskPermission;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::data_entry::{url_setting, without_login};
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::secrets::TaskApproval;
 use rc_node_model::conventions::{BEGAN_LABEL, NOTICE_VARIABLE};
-use rc_node_model::data_entry::{url_setting, without_login};
-use rc_node_model::secrets::TaskApproval;
-use rc_node_model::task_error::ErrorClass;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::error::ErrorClass;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_node_secrets::SecretVault;
 use rc_node_store::blobs::{BlobError, BlobRepository, FetchError, PinGuard};
 use rc_scheduler::{

@@ -2,7 +2,7 @@
 //! frame of JSON.
 
 use rc_node_driver::attempts::preparation::DownloadProgress;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};
 use rc_scheduler::{BlobRef, DeviceId};
@@ -196,6 +196,6 @@ impl StateStream {
 /// Entry point for the fuzz targets: reads a request and a state.
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     let request: DownloadRequest = FRAME.read_json(stream).await?;
-    drop(rc_node_model::data_entry::DataEntry::of_url(&request.wanted.url));
+    drop(rc_node_model::command::data_entry::DataEntry::of_url(&request.wanted.url));
     FRAME.read_json::<DownloadState, _>(stream).await.map(drop)
 }

@@ -8,7 +8,7 @@ use rc_node_model::forecast::{
 };
 use rc_node_model::reports::{PeerReport, TaskReport};
 use rc_node_model::states::DeviceState;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_scheduler::{DeviceId, NewTask, Reason, TaskId, TimeSpan};
 use std::collections::{BTreeMap, BTreeSet};
 

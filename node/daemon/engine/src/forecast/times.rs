@@ -1,9 +1,9 @@
 //! Estimates how long tasks run, from the records of successful ones.
 
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::forecast::EstimateBasis;
 use rc_node_model::reports::TaskReport;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_scheduler::{DeviceId, Status, TaskSpec, TimeSpan};
 use std::collections::BTreeMap;
 

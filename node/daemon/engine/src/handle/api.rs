@@ -12,7 +12,7 @@ use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::log_event::{AttemptProgress, LogEvent};
 use rc_node_model::reports::{DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskReport};
 use rc_node_model::stats::report::{StatsAsk, StatsReport};
-use rc_node_model::trace::{TaskTrace, TraceContext, stamp};
+use rc_node_model::task::trace::{TaskTrace, TraceContext, stamp};
 use rc_node_sandbox::SandboxReport;
 use rc_node_store::blobs::BlobRepository;
 use rc_node_telemetry::events::EventLog;

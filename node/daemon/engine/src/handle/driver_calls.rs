@@ -6,7 +6,7 @@ use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::log_event::{AttemptProgress, LogEvent};
 use rc_node_model::reports::{DriverError, HistoryRow, NodeStatus, PeerReport, TaskReport};
 use rc_node_model::routes::RestartDrainView;
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::trace::TraceContext;
 use rc_node_store::blobs::BlobRepository;
 use rc_node_telemetry::events::EventLog;
 use rc_node_telemetry::metrics::MetricsReport;

@@ -11,9 +11,9 @@ use rc_node_base::clock;
 use rc_node_model::api::{JobView, TaskView, is_bad_end};
 use rc_node_model::job::{JobKind, JobRef, seconds_left};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::removal::files_removed;
 use rc_node_model::reports::TaskReport;
-use rc_node_model::request::head::BarrierMarks;
+use rc_node_model::task::removal::files_removed;
+use rc_node_model::task::request::head::BarrierMarks;
 use rc_scheduler::{Status, TaskId};
 
 impl<N: NodeApi> JobOperations<'_, N> {

@@ -26,10 +26,10 @@ use rc_node_driver::attempts::attempt_phases::AttemptPhases;
 use rc_node_model::api::{
     DeviceNames, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView, extra_name,
 };
+use rc_node_model::command::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 use rc_node_model::reports::{AttemptReport, TaskReport};
-use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_node_model::states::{DeviceState, OpenAttempt};
 use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
 use slots::JobDemands;

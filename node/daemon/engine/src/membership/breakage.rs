@@ -9,12 +9,12 @@ use crate::operations::registered;
 use crate::schedules::scheduled_requests;
 use rc_node_model::api::{BreakageView, DeviceNames, ScheduledWork};
 use rc_node_model::catalog::{CatalogKind, ScheduleKind};
+use rc_node_model::command::secrets::{SECRET_PREFIX, approve, required_secrets};
+use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::BreakageQuery;
-use rc_node_model::secrets::{SECRET_PREFIX, approve, required_secrets};
 use rc_node_model::serve::{ServiceKind, replica_permission};
-use rc_node_model::software_request::SoftwareRequest;
 use rc_scheduler::service::{ReplicaId, could_run};
 use rc_scheduler::{Capacity, DeviceRecord, NewTask, TaskSpec};
 

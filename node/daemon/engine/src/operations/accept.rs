@@ -7,7 +7,7 @@ use rc_node_model::api::{AcceptedView, DeviceNames, PlacementView};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::states::DeviceState;
-use rc_node_model::trace::{TaskTrace, TraceContext};
+use rc_node_model::task::trace::{TaskTrace, TraceContext};
 use rc_scheduler::{NewTask, Status, TaskId};
 
 /// The answer to a submit includes the placement of its tasks if there are at most this many.

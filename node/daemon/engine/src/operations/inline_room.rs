@@ -2,8 +2,8 @@
 
 use super::ClusterOperations;
 use crate::handle::NodeApi;
+use rc_node_model::command::inline_files::InlineRoom;
 use rc_node_model::compat;
-use rc_node_model::inline_files::InlineRoom;
 use std::path::Path;
 
 /// No more files are inlined once this device's log of task records is this long.

@@ -9,7 +9,7 @@ use rc_node_model::catalog::only_stores;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::TaskListQuery;
-use rc_node_model::trace::{TaskTrace, TraceContext, TraceId};
+use rc_node_model::task::trace::{TaskTrace, TraceContext, TraceId};
 use rc_scheduler::{DeviceId, Priority, Status};
 
 const LIST_DEFAULT: u32 = 100;

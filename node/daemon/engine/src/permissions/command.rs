@@ -6,8 +6,8 @@ use crate::start_error::NodeError;
 use async_trait::async_trait;
 use rc_node_config::NodeConfig;
 use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::task_error::TaskError;
-use rc_node_model::task_limits::FILESYSTEM;
+use rc_node_model::task::error::TaskError;
+use rc_node_model::task::limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{
     AGENTS_DIR, CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
 };
@@ -230,8 +230,8 @@ impl TaskHandler for OwnProgram {
         true
     }
 
-    fn passes_on(&self) -> rc_node_model::payload_fields::PassedOn {
-        rc_node_model::payload_fields::PassedOn::Payload
+    fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {
+        rc_node_model::json::payload_fields::PassedOn::Payload
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {

@@ -14,12 +14,12 @@ use rc_node_model::api::{
 };
 use rc_node_model::capabilities::{first_release_to_read, first_release_to_run};
 use rc_node_model::catalog::{ScheduleEntry, ScheduleRun};
+use rc_node_model::command::secrets::ScheduleApprovals;
 use rc_node_model::compat::{NodeRelease, RunDifference, difference_before_0_3};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
-use rc_node_model::guest_mark::GUEST_LABEL;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::secrets::ScheduleApprovals;
+use rc_node_model::task::guest_mark::GUEST_LABEL;
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
 

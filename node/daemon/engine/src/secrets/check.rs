@@ -6,7 +6,7 @@ use crate::handle::NodeHandle;
 use rc_node_driver::attempts::blob_staging::failed;
 use rc_node_driver::attempts::preparation::PayloadError;
 use rc_node_driver::hooks::PreparationFailure;
-use rc_node_model::secrets::{TaskApproval, task_digest, used_tasks};
+use rc_node_model::command::secrets::{TaskApproval, task_digest, used_tasks};
 use rc_scheduler::{AttemptOutcome, DeviceId, ErrorClass, SchedulerView, StartAttempt, TaskId, TaskSpec};
 use std::collections::BTreeMap;
 use std::sync::Weak;

@@ -5,10 +5,10 @@ use super::driver::{KeptServices, records};
 use crate::handle::NodeHandle;
 use rc_node_model::api::{DeviceNames, ServiceView};
 use rc_node_model::capabilities::IMAGE_SERVICES_CAPABILITY;
+use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::serve::{
     ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState, ReplicaNote,
 };
-use rc_node_model::software_request::SoftwareRequest;
 use rc_node_serve::ServicePublication;
 use rc_scheduler::service::listed_replicas;
 use rc_scheduler::{DeviceId, DeviceRecord, SchedulerView};

@@ -7,14 +7,14 @@ use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};
 use crate::submit::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::capabilities::{IMAGE_SERVICES_CAPABILITY, STOP_TIMEOUT_CAPABILITY};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::conventions::{NO_TIMEOUT, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, SECONDS_MAX};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::serve::{
     OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, STOP_SECONDS_MAX, ServeOptions,
 };
-use rc_node_model::software_request::SoftwareRequest;
-use rc_node_model::warm::WARM_VARIABLE;
+use rc_node_model::task::warm::WARM_VARIABLE;
 use rc_scheduler::service::SERVE_PERMISSION;
 use rc_scheduler::volume::volume_permission;
 use rc_scheduler::{Backoff, ErrorClass, PAYLOAD_BYTES_MAX, RetryPolicy, TimeSpan};

@@ -5,7 +5,7 @@ use super::LocalSoftware;
 use super::packs::ScratchDir;
 use super::wire::SoftwareFailure;
 use crate::handle::NodeHandle;
-use rc_node_model::software_request::SoftwareRequest;
+use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_packages::image_name::{ARCHIVE_BYTES_MAX, ARCHIVE_SUFFIX};
 use rc_node_packages::pip_files::PIP_FILES_BYTES_MAX;
 use rc_node_software::{PackageSources, SoftwareLock};

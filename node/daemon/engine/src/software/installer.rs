@@ -12,7 +12,7 @@ use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use rc_node_base::units::show_size;
 use rc_node_model::api::SoftwareActivityView;
-use rc_node_model::software_notes::{SoftwareNote, software_permission};
+use rc_node_model::command::software_notes::{SoftwareNote, software_permission};
 use rc_node_software::{EnvironmentStore, InstallError, SoftwarePlatform};
 use rc_scheduler::BlobHash;
 use std::sync::{Arc, Mutex};

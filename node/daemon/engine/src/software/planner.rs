@@ -6,7 +6,7 @@ use super::peers;
 use super::wire::{CallOutcome, LockRef, SoftwareAnswer, SoftwareCall};
 use crate::handle::NodeHandle;
 use futures_util::future::join_all;
-use rc_node_model::software_notes::SoftwareNote;
+use rc_node_model::command::software_notes::SoftwareNote;
 use rc_scheduler::DeviceId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

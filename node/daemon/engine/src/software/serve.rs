@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use rc_node_model::catalog::LockRecord;
-use rc_node_model::software_request::{GPU_BUILD, SoftwareRequest};
+use rc_node_model::command::software_request::{GPU_BUILD, SoftwareRequest};
 use rc_node_packages::further_packages::APT;
 use rc_node_packages::image_name::ARCHIVE_SUFFIX;
 use rc_node_software::{LockSection, PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};

@@ -2,9 +2,9 @@
 //! and one answer as JSON. Until the answer is ready, the asked device sends signs of life.
 
 use rc_node_model::api::SoftwareActivityView;
+use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
-use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::{SoftwareError, SoftwarePlatform};
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};

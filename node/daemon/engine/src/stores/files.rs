@@ -2,9 +2,9 @@
 
 use rc_node_driver::tasks::task_blobs;
 use rc_node_model::catalog::entry_of;
-use rc_node_model::command_result::{KEPT_FIELD, ResultFiles, ResultOutput};
+use rc_node_model::command::inline_files::{INPUTS_FIELD, InlineFiles};
+use rc_node_model::command::result::{KEPT_FIELD, ResultFiles, ResultOutput};
 use rc_node_model::conventions::blobs_read;
-use rc_node_model::inline_files::{INPUTS_FIELD, InlineFiles};
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{BatchId, BlobHash, FactRecord, SchedulerView, TaskId, TaskSpec, wire};
 use serde::{Deserialize, Serialize};

@@ -3,9 +3,9 @@
 use super::{BLOBS_PER_REQUEST, LocalRecords, StoreAnswer, StoreExchange, StoreRequest, TASKS_PER_REQUEST, TaskFiles};
 use rc_node_checkpoint::SnapshotOwner;
 use rc_node_model::api::{HoldingView, StoreView};
-use rc_node_model::removal::removal_fact;
 use rc_node_model::reports::DriverError;
 use rc_node_model::routes::HOLDINGS_LISTED_MAX;
+use rc_node_model::task::removal::removal_fact;
 use rc_node_store::blobs::{BlobHolding, BlobUse};
 use rc_scheduler::TaskId;
 use std::cmp::Reverse;

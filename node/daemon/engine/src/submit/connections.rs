@@ -5,7 +5,7 @@ use crate::operations::ClusterOperations;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::capabilities::CONNECT_CAPABILITY;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::serve::{OPTIONS_VARIABLE, ServiceKind};
 use rc_node_model::task_types::connect::ConnectedService;

@@ -15,7 +15,7 @@ use rc_node_model::api::{InvalidRequest, TaskRequest};
 use rc_node_model::conventions::is_followed;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 

@@ -4,9 +4,9 @@
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::capabilities::{SECRETS_CAPABILITY, needs_shell};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::GPU_PERMISSION;
-use rc_node_model::task_limits::FILE_SIZE;
+use rc_node_model::task::limits::FILE_SIZE;
 use rc_scheduler::{NewTask, TaskSpec};
 
 /// Whether a task is a command without a key. The id of a task with a key must not depend on the devices.

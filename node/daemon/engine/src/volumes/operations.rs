@@ -11,7 +11,7 @@ use crate::services::ServiceOperations;
 use rc_node_base::names::composed;
 use rc_node_model::api::{InvalidRequest, VolumeMoveRequest, VolumeRestoreRequest, VolumeView};
 use rc_node_model::catalog::ScheduleKind;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::{ServiceKind, checked_name};
 use rc_node_model::task_types::volume::{VolumeUse, reads_volume};

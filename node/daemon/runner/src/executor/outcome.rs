@@ -8,7 +8,7 @@ use crate::handlers::DeviceFault;
 use rc_node_base::units::show_duration;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_scheduler::BlobRef;
 
 /// Why an attempt was stopped from outside.

@@ -4,8 +4,8 @@
 use rc_node_base::blocking::compute;
 use rc_node_base::pairs::OrderedFields;
 use rc_node_handler::TaskHandler;
-use rc_node_model::payload_fields::PassedOn;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::json::payload_fields::PassedOn;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::built_in;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;

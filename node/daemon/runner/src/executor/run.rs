@@ -19,8 +19,8 @@ use super::{AttemptAssignment, AttemptKey, AttemptListener, ExecutorEvent, Execu
 use crate::handlers::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{AttemptSettings, OutputStream, SuspensionTerms, TaskContext, TaskHandler, TaskSink};
-use rc_node_model::task_error::TaskError;
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::error::TaskError;
+use rc_node_model::task::limits::TaskLimits;
 
 /// Longest text of a progress report, bytes.
 const PROGRESS_TEXT_BYTES_MAX: usize = 256;

@@ -51,8 +51,8 @@ use inputs::data::{DataCache, TaskData};
 use inputs::files::WorkDirSnapshot;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::conventions::{NOTICE_VARIABLE, SOFTWARE_VARIABLE};
-use rc_node_model::task_error::TaskError;
-use rc_node_model::task_limits;
+use rc_node_model::task::error::TaskError;
+use rc_node_model::task::limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::{NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
@@ -207,15 +207,15 @@ impl CommandHandler {
 
     /// The restrictions that this device can enforce on commands, as named in the device record.
     pub fn enforces(&self) -> Vec<&'static str> {
-        let mut held = Vec::from_iter(cfg!(unix).then_some(task_limits::FILE_SIZE));
+        let mut held = Vec::from_iter(cfg!(unix).then_some(limits::FILE_SIZE));
         if self.shelter.tier() > SandboxTier::Limits {
-            held.extend([task_limits::NETWORK, task_limits::FILESYSTEM]);
+            held.extend([limits::NETWORK, limits::FILESYSTEM]);
         }
         if cfg!(any(target_os = "linux", windows)) {
-            held.push(task_limits::MEMORY);
+            held.push(limits::MEMORY);
         }
         if self.shelter.limits_cpu() {
-            held.push(task_limits::CPU);
+            held.push(limits::CPU);
         }
         held
     }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use rc_node_base::blocking::compute;
 use rc_node_base::pairs::in_one_line;
 use rc_node_handler::{TaskContext, TaskHandler};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 
 /// The handler of `echo`.
 #[derive(Debug, Default)]
@@ -22,13 +22,13 @@ impl TaskHandler for EchoHandler {
         true
     }
 
-    fn passes_on(&self) -> rc_node_model::payload_fields::PassedOn {
-        rc_node_model::payload_fields::PassedOn::Payload
+    fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {
+        rc_node_model::json::payload_fields::PassedOn::Payload
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         if let Some(long) =
-            ctx.written_payload().filter(|text| rc_node_model::payload_fields::PassedOn::is_long(text.as_bytes()))
+            ctx.written_payload().filter(|text| rc_node_model::json::payload_fields::PassedOn::is_long(text.as_bytes()))
         {
             ctx.set_written_result(compute(long.len(), || in_one_line(long)));
         }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::DeviceFault;
 use operations::FileReadResult;
 use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::files::{FileAction, FileContent, FilePayload};
 use rc_node_sandbox::own_paths::PathUse;
 use roots::{ResolvedPath, failed};

@@ -26,7 +26,7 @@ use dial::HttpDialler;
 use rc_node_base::pairs::written_field;
 use rc_node_base::units::show_duration;
 use rc_node_handler::{TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::http::HttpPayload;
 
 /// Time for the whole request if the payload sets no `timeout`.
@@ -68,8 +68,8 @@ impl TaskHandler for HttpRequest {
         true
     }
 
-    fn passes_on(&self) -> rc_node_model::payload_fields::PassedOn {
-        rc_node_model::payload_fields::PassedOn::Field("json")
+    fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {
+        rc_node_model::json::payload_fields::PassedOn::Field("json")
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {

@@ -19,7 +19,7 @@ use super::workers::{RUN_MAX, WorkerFrame, WorkerPool, explained, memory_limit};
 use message::{EvalFailure, EvalReply, EvalRequest};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::python::expression;
 
 /// The kind of these workers, as passed to `worker_main`.

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
     use crate::handlers::echo::EchoHandler;
     use rc_node_handler::TaskContext;
-    use rc_node_model::task_error::TaskError;
+    use rc_node_model::task::error::TaskError;
     use serde_json::Value;
 
     struct Named(&'static str);

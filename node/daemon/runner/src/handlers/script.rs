@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use rc_node_base::pairs::in_one_line;
 use rc_node_base::text::decode;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 
 use super::DeviceFault;
 use rc_node_base::units::show_duration;
@@ -23,7 +23,7 @@ use rc_node_base::usage::ResourceUsage;
 use rc_node_guess::errors::paths::{names_argument, reports_missing_file_or_module};
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
 use rc_node_model::routes::OfferedHandler;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_scheduler::RerunCause;
 
 /// Longest result, bytes.
@@ -164,8 +164,8 @@ impl TaskHandler for ScriptHandler {
         self.runner.runs_inline()
     }
 
-    fn passes_on(&self) -> rc_node_model::payload_fields::PassedOn {
-        rc_node_model::payload_fields::PassedOn::Payload
+    fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {
+        rc_node_model::json::payload_fields::PassedOn::Payload
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use rc_node_handler::{TaskContext, TaskHandler};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::sleep::seconds;
 
 /// The handler of `sleep`.
@@ -39,7 +39,7 @@ impl TaskHandler for SleepHandler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_node_model::task_error::ErrorClass;
+    use rc_node_model::task::error::ErrorClass;
 
     #[tokio::test(start_paused = true)]
     async fn sleeps_as_long_as_it_says() {

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use rc_node_handler::{TaskContext, TaskHandler};
-use rc_node_model::payload_fields::PayloadFields;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::json::payload_fields::PayloadFields;
+use rc_node_model::task::error::TaskError;
 
 /// Returns the record. Called on a runtime thread for every task, so it must return within about a millisecond.
 pub type RecordSource = Arc<dyn Fn() -> Value + Send + Sync>;

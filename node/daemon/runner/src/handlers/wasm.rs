@@ -28,7 +28,7 @@ use super::workers::{PoolLimits, RUN_MAX, WorkerFrame, WorkerPool, explained, me
 use message::{WasmFailure, WasmLimits, WasmOutcome, WasmReply, WasmRequest};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{CapturedOutput, OutputStream, TaskContext, TaskHandler};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::wasm::{MODULE_BYTES_MAX, ModuleSource, WasmCall, WasmPayload};
 use result_cache::{CachedResult, ResultCache, ResultCacheKey};
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use super::DeviceFault;
 use rc_node_base::units::show_limit;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 
 /// Longest run of a task in a worker, unless the task's own limit is shorter. A run keeps a CPU core busy.
 pub(super) const RUN_MAX: Duration = Duration::from_secs(3600);

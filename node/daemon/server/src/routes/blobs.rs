@@ -14,7 +14,7 @@ use futures_util::stream::TryStreamExt;
 use rc_node_base::blobs::BlobError;
 use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
-use rc_node_model::inline_files::InlineRoom;
+use rc_node_model::command::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, BLOBS_LISTED_MAX, BlobDraft};
 use rc_node_store::blobs::BlobHolding;

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use futures_util::stream::TryStreamExt;
 use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command::payload::CommandFile;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, DirectoryQuery};
 use rc_node_tree::{TreeError, TreeFailure, store_tar};

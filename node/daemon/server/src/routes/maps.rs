@@ -12,7 +12,7 @@ use axum::response::Response;
 use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{TaskRequests, parse_json, parse_tasks};
 use rc_node_model::capabilities::{self, CACHE_CAPABILITY, MAP_CAPABILITY, SECRETS_CAPABILITY};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::map_job::MapJobView;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes;

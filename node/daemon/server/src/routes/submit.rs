@@ -15,7 +15,7 @@ use rc_node_engine::submit::SubmitOptions;
 use rc_node_model::api::{TaskRequests, parse_tasks};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, SubmitQuery, UnreportedTask};
-use rc_node_model::trace::TraceContext;
+use rc_node_model::task::trace::TraceContext;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::SUBMIT, tasks::<N>);

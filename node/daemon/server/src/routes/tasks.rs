@@ -15,7 +15,7 @@ use rc_node_model::api::{
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::{DeviceId, Status, TaskId};
 use std::time::Duration;
 

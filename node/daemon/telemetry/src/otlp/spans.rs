@@ -1,7 +1,7 @@
 //! Creates the spans of a task, and their OTLP form in JSON.
 
 use rc_node_base::clock::are_comparable;
-use rc_node_model::trace::{SpanId, TaskTrace, TraceId};
+use rc_node_model::task::trace::{SpanId, TaskTrace, TraceId};
 use rc_scheduler::{DeviceId, Fact, FactRecord, LeaseEnd, Status, TaskId, TaskSpec};
 use serde_json::{Value, json};
 

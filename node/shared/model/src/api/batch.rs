@@ -3,10 +3,10 @@
 use super::ErrorView;
 use crate::job::{JobKind, seconds_left};
 use crate::reasons::{CodedReason, ReasonKind};
-use crate::request::TaskRequest;
-use crate::request::head::BatchHead;
-use crate::request::number::InvalidRequest;
 use crate::states::BatchCount;
+use crate::task::request::TaskRequest;
+use crate::task::request::head::BatchHead;
+use crate::task::request::number::InvalidRequest;
 use rc_node_base::calendar::timestamp::known;
 use rc_scheduler::{BatchFound, BatchId, BatchPlace, DeviceId, NewTask, Status, TaskId};
 use serde::{Deserialize, Serialize};
@@ -31,11 +31,11 @@ pub const JSON_LINES: &str = "application/jsonl";
 pub struct BatchRequest {
     /// A name for people.
     #[serde(default)]
-    #[cfg_attr(test, schemars(length(min = 1, max = crate::request::WORD_BYTES_MAX)))]
+    #[cfg_attr(test, schemars(length(min = 1, max = crate::task::request::WORD_BYTES_MAX)))]
     pub name: Option<String>,
     /// A description for people.
     #[serde(default)]
-    #[cfg_attr(test, schemars(length(max = crate::request::head::DESCRIPTION_BYTES_MAX)))]
+    #[cfg_attr(test, schemars(length(max = crate::task::request::head::DESCRIPTION_BYTES_MAX)))]
     pub description: Option<String>,
     /// The tasks, accepted as a whole or not at all.
     #[cfg_attr(test, schemars(length(min = 1, max = super::body::TASKS_PER_REQUEST_MAX)))]

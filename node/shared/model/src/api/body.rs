@@ -1,10 +1,10 @@
 //! Parses the body of a submit request: one task or an array of tasks. Limits depth and count first.
 
 use super::batch::BatchRequest;
-use crate::request::TaskRequest;
-use crate::request::links::{DEPENDENCIES_MAX, TaskLinker, dependencies};
-use crate::request::number::InvalidRequest;
-use crate::request::quantities::with_numbers;
+use crate::task::request::TaskRequest;
+use crate::task::request::links::{DEPENDENCIES_MAX, TaskLinker, dependencies};
+use crate::task::request::number::InvalidRequest;
+use crate::task::request::quantities::with_numbers;
 use rc_node_base::parse_error::{json_cause, json_fault};
 use serde::de::{DeserializeOwned, IgnoredAny};
 

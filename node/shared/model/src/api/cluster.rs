@@ -4,7 +4,7 @@ use super::distinct;
 use crate::member_role::MembershipRole;
 use crate::reasons::CodedReason;
 use crate::reports::{NodeStatus, PeerReport};
-use crate::request::requirements::GB_BYTES;
+use crate::task::request::requirements::GB_BYTES;
 use rc_node_base::system::isolation::SandboxReport;
 use rc_scheduler::{Blocked, Priority, TimeSpan, WaitingTasks};
 use serde::{Deserialize, Serialize};

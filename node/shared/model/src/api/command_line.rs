@@ -1,7 +1,7 @@
 //! A text by which people recognise a task: its command line, or the beginning of its payload.
 
 use crate::job::JobRef;
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use crate::task_types::built_in;
 use rc_node_base::pairs::OrderedFields;
 use rc_scheduler::{TaskSpec, shell_word};

@@ -3,9 +3,9 @@
 use super::DeviceNames;
 use crate::forecast::{AddedDevice, ClusterForecast, EstimateBasis, ForecastChanges};
 use crate::reasons::{CodedReason, ReasonKind};
-use crate::request::number::{InvalidRequest, scaled, scaled_u32, seconds, text, texts, word};
-use crate::request::requirements::{GB_BYTES, MBPS_MAX, arch, platform};
-use crate::request::{WORD_BYTES_MAX, or_default};
+use crate::task::request::number::{InvalidRequest, scaled, scaled_u32, seconds, text, texts, word};
+use crate::task::request::requirements::{GB_BYTES, MBPS_MAX, arch, platform};
+use crate::task::request::{WORD_BYTES_MAX, or_default};
 use crate::task_types::offered;
 use rc_scheduler::{Capacity, DeviceId, Role};
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 
 use super::{DeviceNames, UsageView};
 use crate::log_event::LogEvent;
-use crate::output::OutputStream;
+use crate::task::output::OutputStream;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 

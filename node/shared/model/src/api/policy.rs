@@ -1,7 +1,7 @@
 //! The owner's policy in answers, and changes to it in requests.
 
 use super::body::parse_json;
-use crate::request::number::InvalidRequest;
+use crate::task::request::number::InvalidRequest;
 use rc_node_base::units::parse_duration;
 use rc_scheduler::TimeSpan;
 use serde::{Deserialize, Serialize};

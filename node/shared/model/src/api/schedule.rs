@@ -86,7 +86,7 @@ pub struct ScheduledWork {
     /// The approvals of its commands with secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
-    pub approvals: Option<crate::secrets::ScheduleApprovals>,
+    pub approvals: Option<crate::command::secrets::ScheduleApprovals>,
 }
 
 /// A stored schedule.

@@ -52,7 +52,7 @@ pub struct SecretRequest {
 impl SecretRequest {
     /// The value, which has a valid length.
     pub fn bytes(&self) -> Result<Vec<u8>, String> {
-        let max = crate::secrets::VALUE_BYTES_MAX;
+        let max = crate::command::secrets::VALUE_BYTES_MAX;
         let bytes = match (&self.value, &self.value_base64) {
             (Some(text), None) => text.clone().into_bytes(),
             (None, Some(text)) => data_encoding::BASE64.decode(text.as_bytes()).map_err(|_| "is not base64")?,

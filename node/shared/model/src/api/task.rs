@@ -2,14 +2,14 @@
 
 use super::command_line::command_line;
 use super::{CheckpointView, DeviceNames, ErrorView, UsageView};
-use crate::command_payload::CommandPayload;
-use crate::inline_files::{INPUTS_FIELD, InlineFiles};
+use crate::command::inline_files::{INPUTS_FIELD, InlineFiles};
+use crate::command::payload::CommandPayload;
 use crate::log_event::AttemptProgress;
 use crate::reasons::CodedReason;
 use crate::reports::{AttemptReport, HistoryRow, TaskReport};
-use crate::request::requirements::RequirementsRequest;
-use crate::task_metadata::TaskMetadata;
-use crate::trace::{self, TaskTrace};
+use crate::task::metadata::TaskMetadata;
+use crate::task::request::requirements::RequirementsRequest;
+use crate::task::trace::{self, TaskTrace};
 use rc_node_base::calendar::timestamp::{known, rfc3339};
 use rc_scheduler::Status;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use super::flow::request;
 use crate::flow::{FlowDefinition, FlowFileError, FlowPlan, PlannedTask};
-use crate::request::registered::check_type;
+use crate::task::request::registered::check_type;
 use std::collections::BTreeSet;
 
 /// Checks a flow whose variables need not have values yet. Returns the tasks whose type is known by now, for

@@ -1,9 +1,9 @@
 //! The stored form of schedules and of their logs. Devices of other versions read and write it, too.
 
 use crate::compat::NodeRelease;
-use crate::request::number::InvalidRequest;
 use crate::schedule::DueTimes;
 use crate::states::{SkippedRun, StateWord};
+use crate::task::request::number::InvalidRequest;
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
 

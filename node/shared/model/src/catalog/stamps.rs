@@ -3,7 +3,7 @@
 
 use super::{SCHEDULE_KEPT_AS, ScheduleSpec};
 use crate::serve::ServiceSpec;
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_node_base::names::composed;
 use rc_scheduler::TaskId;
 use rc_scheduler::catalog::{EntryStamps, EntryVersion};

@@ -2,8 +2,8 @@
 //! of the variables.
 
 use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
-use crate::placeholder::{NAME_CHARS_MAX, TASK_SIGNS, VARIABLE_SIGNS};
-use crate::request::{current_name, task_fields};
+use crate::json::placeholder::{NAME_CHARS_MAX, TASK_SIGNS, VARIABLE_SIGNS};
+use crate::task::request::{current_name, task_fields};
 use rc_node_base::names::{checked, composed};
 use rc_node_base::suggest::nearest;
 use serde_json::Value;

@@ -3,8 +3,8 @@
 //! needs text, and stays a number where it is used as one.
 
 use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, FlowFormat};
-use crate::number_literals::holds_text;
-use crate::placeholder::{StringPart, parts};
+use crate::json::number_literals::holds_text;
+use crate::json::placeholder::{StringPart, parts};
 use crate::task_types::built_in;
 use rc_node_base::names::composed;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! The labels, batch names and key prefixes with which clients mark the tasks of a job. They are stored with the tasks, so
 //! they never change.
 
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_node_base::text::mentions;
 use rc_scheduler::{BatchId, JobPlace};
 use std::collections::BTreeMap;

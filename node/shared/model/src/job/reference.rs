@@ -4,7 +4,7 @@ use super::labels::map_of_detached_batch;
 use super::{JobId, JobLabels, WATCH_KEY_PREFIX, job_of_agent};
 use crate::capabilities::MAP_CAPABILITY;
 use crate::catalog::is_system_task;
-use crate::task_metadata::BatchHead;
+use crate::task::metadata::BatchHead;
 use rc_node_base::text::mentions;
 use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::is_replica;

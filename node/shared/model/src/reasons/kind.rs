@@ -2,7 +2,7 @@
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
 use super::{AttemptEnd, CodedReason, DelayedStep, PastSuspension, Repetition};
-use crate::request::requirements::PROPERTY_WORDS;
+use crate::task::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
 macro_rules! reasons {
@@ -216,7 +216,7 @@ fn unsuitable(field: &str, needed: &str, actual: &str) -> String {
 /// Every device with a POSIX shell for commands limits the size of files, and no other does. So tasks that need such a
 /// shell require that limit.
 fn lacks_sandbox(limits: &[String]) -> String {
-    let lacks_shell = limits.iter().any(|limit| limit == crate::task_limits::FILE_SIZE);
+    let lacks_shell = limits.iter().any(|limit| limit == crate::task::limits::FILE_SIZE);
     let shell = if lacks_shell { "has no POSIX shell for commands, and " } else { "" };
     format!("{shell}its sandbox cannot enforce {}", list(limits, sandbox_limit))
 }

@@ -2,9 +2,9 @@
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
 use crate::capabilities::{PRIVATE_FILES_CAPABILITY, SECRETS_CAPABILITY, is_capability};
+use crate::command::secrets::SECRET_PREFIX;
+use crate::command::software_notes::SoftwareNote;
 use crate::conventions::granted;
-use crate::secrets::SECRET_PREFIX;
-use crate::software_notes::SoftwareNote;
 use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{
     Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,

@@ -1,9 +1,9 @@
 //! The routes for blobs.
 
 use crate::api::{ArrivalQuery, ArrivalView, BlobList, BlobView, BlobsView};
-use crate::command_payload::CommandFile;
+use crate::command::inline_files::InlineRoom;
+use crate::command::payload::CommandFile;
 use crate::endpoint::routes;
-use crate::inline_files::InlineRoom;
 use serde::{Deserialize, Serialize};
 
 routes! {

@@ -1,7 +1,7 @@
 //! The routes for the web page, its sessions and the manual.
 
 use crate::endpoint::routes;
-use crate::request::or_default;
+use crate::task::request::or_default;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 //! and reads it alike. Refuses what has no single meaning; stored schedules do not pass through here.
 
 use super::{CRON_FIELDS, at};
-use crate::request::number::InvalidRequest;
+use crate::task::request::number::InvalidRequest;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;

@@ -1,7 +1,7 @@
 //! Reads the field `cache` of a command, and checks it against the other fields.
 
 use super::command::{CheckedCommand, relative_path};
-use crate::task_error::TaskError;
+use crate::task::error::TaskError;
 use rc_scheduler::BlobHash;
 use std::path::PathBuf;
 

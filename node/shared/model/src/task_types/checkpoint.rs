@@ -3,10 +3,10 @@
 use super::command::relative_path;
 use super::data::DataInput;
 use crate::capabilities::CHECKPOINT_CAPABILITY;
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
 use crate::conventions::SECONDS_MAX;
-use crate::payload_fields::PayloadFields;
-use crate::task_error::TaskError;
+use crate::json::payload_fields::PayloadFields;
+use crate::task::error::TaskError;
 use rc_scheduler::TaskSpec;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

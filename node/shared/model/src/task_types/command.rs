@@ -20,12 +20,12 @@ use super::data::{DataInput, data_inputs};
 use super::folder::{CommandFolder, folder_of};
 use super::secrets::secrets_of;
 use super::volume::{VolumeUse, snapshot_of, volume_of};
-use crate::inline_files::decoded;
+use crate::command::inline_files::decoded;
+use crate::command::secrets::SecretUse;
+use crate::command::software_request::{AdditionNeed, SoftwareRequest};
+use crate::json::payload_fields::{PayloadCheck, PayloadFields};
 use crate::map_job::AgentRequest;
-use crate::payload_fields::{PayloadCheck, PayloadFields};
-use crate::secrets::SecretUse;
-use crate::software_request::{AdditionNeed, SoftwareRequest};
-use crate::task_error::TaskError;
+use crate::task::error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
@@ -261,7 +261,7 @@ impl CheckedCommand {
             secrets: secrets_of(&fields, &env, &input_files, &data)?,
             terminal: terminal(&fields, &env, stdin.is_some())?,
             checkpoint: checkpoint(&fields, &data, payload)?,
-            warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
+            warm: crate::task::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
             env_blob: env_blob(&fields, &env)?,
@@ -321,7 +321,7 @@ fn beside(fields: &PayloadFields<'_>) -> Result<Option<String>, TaskError> {
 
 fn env_blob<V>(fields: &PayloadFields<'_>, env: &[(&str, V)]) -> Result<Option<BlobHash>, TaskError> {
     let Some(hash) = fields.string("env_blob")? else { return Ok(None) };
-    if env.iter().any(|(name, _)| *name == crate::privacy::PRIVATE_NAMES_VARIABLE) {
+    if env.iter().any(|(name, _)| *name == crate::task::privacy::PRIVATE_NAMES_VARIABLE) {
         return Err(TaskError::invalid("give `env_blob` or --env-file, not both"));
     }
     hash.parse().map(Some).map_err(|_| TaskError::invalid("`env_blob` must be the hash of a blob"))
@@ -332,7 +332,7 @@ fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -
         Some(hash) if hash.parse::<BlobHash>().is_err() => {
             Err(TaskError::invalid("`terminal` must be the hash of a key; `rc-node exec -t` sets it"))
         }
-        Some(_) if env.iter().any(|(name, _)| *name == crate::warm::WARM_VARIABLE) => {
+        Some(_) if env.iter().any(|(name, _)| *name == crate::task::warm::WARM_VARIABLE) => {
             Err(TaskError::invalid("a warm process cannot have a terminal (-t)"))
         }
         Some(_) if has_stdin => Err(TaskError::invalid("give `terminal` (-t) or `stdin` (--stdin), not both")),

@@ -1,9 +1,9 @@
 //! Reads the field `connect` of a command: the services that it reaches by name.
 
 use super::command::CheckedCommand;
-use crate::payload_fields::PayloadFields;
+use crate::json::payload_fields::PayloadFields;
 use crate::serve::checked_name;
-use crate::task_error::TaskError;
+use crate::task::error::TaskError;
 use std::net::Ipv4Addr;
 
 /// Most services of one command.

@@ -2,8 +2,8 @@
 
 use super::command::{InputFile, InputTree, PATH_BYTES_MAX, relative_path};
 use super::places::absolute_path;
-use crate::data_entry::DataEntry;
-use crate::task_error::TaskError;
+use crate::command::data_entry::DataEntry;
+use crate::task::error::TaskError;
 use rc_node_base::file_details::FileLink;
 use rc_node_base::parse_error::json_cause;
 use rc_scheduler::BlobHash;

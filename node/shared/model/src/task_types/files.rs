@@ -4,8 +4,8 @@ use data_encoding::BASE64;
 use rc_scheduler::BlobHash;
 use serde_json::Value;
 
-use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
-use crate::task_error::TaskError;
+use crate::json::payload_fields::{PayloadCheck, PayloadFields, missing};
+use crate::task::error::TaskError;
 
 const OPERATIONS: [&str; 11] =
     ["read", "write", "append", "list", "stat", "exists", "mkdir", "copy", "move", "delete", "hash"];

@@ -1,8 +1,8 @@
 //! Reads the field `here` of a command, which runs in a copy of the submitter's current directory.
 
 use super::command::{CheckedCommand, InputTree, path_below};
-use crate::payload_fields::PayloadFields;
-use crate::task_error::TaskError;
+use crate::json::payload_fields::PayloadFields;
+use crate::task::error::TaskError;
 use rc_node_base::file_details::FolderHints;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

@@ -8,8 +8,8 @@ use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use url::Url;
 
-use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
-use crate::task_error::TaskError;
+use crate::json::payload_fields::{PayloadCheck, PayloadFields, missing};
+use crate::task::error::TaskError;
 
 const FIELDS: [&str; 6] = ["url", "method", "headers", "data", "json", "timeout"];
 
@@ -125,7 +125,7 @@ impl DataUrl {
         }
         url.set_fragment(None);
 
-        let typed = text[crate::data_entry::path_start(text)..].split('#').next().unwrap_or_default();
+        let typed = text[crate::command::data_entry::path_start(text)..].split('#').next().unwrap_or_default();
         let is_plain = typed.starts_with('/') && typed.is_ascii() && !typed.contains("/.");
         let typed = (is_plain && typed.parse::<http::Uri>().is_ok()).then(|| typed.to_owned());
         Ok(Self { url, typed, login, sha256 })

@@ -2,7 +2,7 @@
 //! `./app.conf:/etc/app.conf`. Only the device knows whether such a path is free.
 
 use super::command::relative_path;
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
 use std::path::{Path, PathBuf};
 
 /// Reads an absolute path without `..`; `None` for any other text, and for the root.

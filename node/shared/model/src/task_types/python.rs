@@ -1,7 +1,7 @@
 //! Reads and checks the payload of `python_eval`.
 
-use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
-use crate::task_error::TaskError;
+use crate::json::payload_fields::{PayloadCheck, PayloadFields, missing};
+use crate::task::error::TaskError;
 use serde_json::Value;
 
 /// Longest expression, bytes.

@@ -2,9 +2,9 @@
 
 use super::command::InputFile;
 use super::data::DataInput;
-use crate::payload_fields::PayloadFields;
-use crate::secrets::SecretUse;
-use crate::task_error::TaskError;
+use crate::command::secrets::SecretUse;
+use crate::json::payload_fields::PayloadFields;
+use crate::task::error::TaskError;
 use std::path::Path;
 
 pub(super) fn secrets_of<V>(
@@ -16,7 +16,7 @@ pub(super) fn secrets_of<V>(
     let invalid = |why: &str| TaskError::invalid(format!("`secrets` (--secret): {why}"));
     let all = SecretUse::parse_all(&fields.strings("secrets")?.unwrap_or_default()).map_err(|why| invalid(&why))?;
     let urls = fields.value("data").and_then(|data| data.as_array()).into_iter().flatten();
-    let mut tokens = urls.filter_map(|entry| crate::data_entry::url_setting(entry["url"].as_str()?, "secret"));
+    let mut tokens = urls.filter_map(|entry| crate::command::data_entry::url_setting(entry["url"].as_str()?, "secret"));
     if !tokens.all(|name| all.iter().any(|secret| secret.name == name)) {
         return Err(invalid("it must list the secret that a URL of `data` names"));
     }

@@ -3,11 +3,11 @@
 use super::checkpoint::interval;
 use super::command::{CheckedCommand, relative_path};
 use crate::capabilities::{BESIDE_CAPABILITY, SNAPSHOT_CAPABILITY};
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
 use crate::conventions::SECONDS_MAX;
-use crate::payload_fields::PayloadFields;
+use crate::json::payload_fields::PayloadFields;
 use crate::serve::checked_name;
-use crate::task_error::TaskError;
+use crate::task::error::TaskError;
 use rc_scheduler::TaskSpec;
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, without_volume};
 use std::path::{Path, PathBuf};

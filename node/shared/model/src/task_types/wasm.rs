@@ -5,8 +5,8 @@ use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
-use crate::task_error::TaskError;
+use crate::json::payload_fields::{PayloadCheck, PayloadFields, missing};
+use crate::task::error::TaskError;
 
 const FIELDS: [&str; 7] = ["module", "function", "args", "stdin", "env", "fuel", "pure"];
 

@@ -20,7 +20,7 @@ use crate::system;
 use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_base::file_details::{BytePath, FolderHints, from_nanoseconds};
 use rc_node_model::api::{ResultView, TaskDetail};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use rc_node_model::task_types::folder::ALL_CHANGES;
 use rc_node_tree::{EntryKind, LocalTree, TreeSelection};

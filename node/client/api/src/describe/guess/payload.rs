@@ -5,7 +5,7 @@ use crate::system::{file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_guess::shell::line_of;
 use rc_node_guess::words::files::CommandWords;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
 //! Reads the `environment.yml` of conda.
 
 use super::{FileAccess, ListError, ListedSoftware, requirements};
+use rc_node_model::command::software_request::conda;
 use rc_node_model::flow::tree::{DocumentNode, FlowFormat};
-use rc_node_model::software_request::conda;
 use serde_json::Value;
 use std::path::Path;
 

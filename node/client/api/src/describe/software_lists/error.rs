@@ -4,7 +4,7 @@ use super::export_advice;
 use super::project::PROJECTS_MAX;
 use super::requirements::LineError;
 use rc_node_base::text::{NotText, strip_os_error_code};
-use rc_node_model::software_request::InvalidSoftware;
+use rc_node_model::command::software_request::InvalidSoftware;
 use std::io;
 use std::path::PathBuf;
 

@@ -14,7 +14,7 @@ use rc_node_base::file_details::is_system_path;
 use rc_node_base::text::{mentions, strip_os_error_code};
 use rc_node_base::units::{show_limit, show_size};
 use rc_node_guess::words::programs::ShellNeeds;
-use rc_node_model::software_request::InvalidSoftware;
+use rc_node_model::command::software_request::InvalidSoftware;
 use rc_node_packages::further_packages::{
     FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX, PackageFallback,
 };

@@ -1,7 +1,7 @@
 //! Reads the header of a script (PEP 723), and the fields that it shares with `pyproject.toml`.
 
 use super::{ListError, ListedSoftware};
-use rc_node_model::software_request::{CONSTRAINT, PIP, conda, pip};
+use rc_node_model::command::software_request::{CONSTRAINT, PIP, conda, pip};
 use std::path::Path;
 use toml::{Table, Value};
 

@@ -4,7 +4,7 @@
 use super::metadata::{self, find, requirements_at, texts_at};
 use super::{FileAccess, ListError, ListedSoftware};
 use rc_node_base::file_details::out_matches;
-use rc_node_model::software_request::{PIP, conda, pip, split_name};
+use rc_node_model::command::software_request::{PIP, conda, pip, split_name};
 use rc_node_packages::pip_files::{LocalProject, PipLockFile, ProjectBuild, UNKNOWN_VERSION};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};

@@ -2,7 +2,7 @@
 //! packages, because the owner of the device that downloads decides that.
 
 use super::{FileAccess, ListError, ListedSoftware};
-use rc_node_model::software_request::{CONSTRAINT, NAMES_ONLY, PIP, is_file_name, pip, split_name};
+use rc_node_model::command::software_request::{CONSTRAINT, NAMES_ONLY, PIP, is_file_name, pip, split_name};
 use std::path::{Path, PathBuf};
 
 /// Limit on the files that one file may include, directly or not.

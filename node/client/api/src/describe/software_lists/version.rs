@@ -3,7 +3,7 @@
 
 use super::FileAccess;
 use super::metadata::{find, texts_at};
-use rc_node_model::software_request::pip;
+use rc_node_model::command::software_request::pip;
 use std::path::Path;
 use toml::Table;
 

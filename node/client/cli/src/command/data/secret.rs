@@ -11,8 +11,8 @@ use crate::session::{CommandPermission, NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{SecretRequest, SecretView};
 use rc_node_model::catalog::CatalogKind;
+use rc_node_model::command::secrets::check_name;
 use rc_node_model::routes::{BREAKAGE, BreakageQuery, REMOVE_SECRET, SECRETS, SET_SECRET, SHARE_SECRET};
-use rc_node_model::secrets::check_name;
 use rc_node_model::serve::ServiceKind;
 
 #[derive(Args, Debug)]

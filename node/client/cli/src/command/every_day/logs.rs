@@ -9,9 +9,9 @@ use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::resolve::JobIntent;
-use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{LogsQuery, MAP_JOB, RESULT};
 use rc_node_model::states::StateWord;
+use rc_node_model::task::removal::files_removed;
 use rc_scheduler::Status;
 
 pub(crate) async fn logs(paths: &NodePaths, mut args: LogsArgs) -> Result<u8, CliError> {

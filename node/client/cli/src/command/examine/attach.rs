@@ -12,7 +12,7 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_client::follow::job_view;
 use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_map::attach::last_run;
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::routes::{HISTORY, NOT_LIVE, TASK};
 
 pub(crate) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {

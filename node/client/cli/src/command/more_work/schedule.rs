@@ -21,14 +21,14 @@ use rc_node_base::clock;
 use rc_node_base::units::show_duration;
 use rc_node_client::ClientPolicy;
 use rc_node_model::api::{InvalidRequest, NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleView};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::reasons::optional_words;
-use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{
     ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, RunScheduleQuery, SCHEDULE,
     SCHEDULE_HISTORY, SCHEDULES,
 };
 use rc_node_model::schedule::{DueTimes, canonical, own_zone, show_here};
+use rc_node_model::task::request::TaskRequest;
 use rc_node_model::task_types::volume::VolumeUse;
 use rc_scheduler::shell_word;
 use serde_json::value::RawValue;

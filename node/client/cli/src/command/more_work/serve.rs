@@ -14,12 +14,12 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{REPLICAS_MAX, ScaleRequest, ServiceRequest, ServiceView};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::health::of_service_files;
-use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::{
     ADD_SERVICE, BreakageQuery, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES,
 };
+use rc_node_model::task::request::TaskRequest;
 use std::time::{Duration, Instant};
 
 /// A script hears what its service waits for only after this time.

@@ -12,7 +12,7 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::checked;
 use rc_node_client::ClientPolicy;
 use rc_node_model::catalog::{NewEntry, TemplateKind};
-use rc_node_model::request::quantities::with_numbers;
+use rc_node_model::task::request::quantities::with_numbers;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};

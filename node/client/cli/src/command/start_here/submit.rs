@@ -22,7 +22,7 @@ use rc_node_base::text::mentions;
 use rc_node_client::ClientPolicy;
 use rc_node_client::prepare::{InputStager, PreparedJob};
 use rc_node_model::api::AcceptedView;
-use rc_node_model::removal::{files_removed, says_removed};
+use rc_node_model::task::removal::{files_removed, says_removed};
 use rc_node_model::task_types::built_in;
 use std::time::Duration;
 

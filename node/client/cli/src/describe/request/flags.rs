@@ -3,11 +3,11 @@
 use crate::args::TaskFlags;
 use crate::describe::key_values::texts;
 use crate::error::CliError;
-use rc_node_model::request::TaskRequest;
-use rc_node_model::request::priority::PriorityRequest;
-use rc_node_model::request::requirements::RequirementsRequest;
-use rc_node_model::request::retry::RetryRequest;
-use rc_node_model::request::sandbox::{SandboxRequest, SizeRequest};
+use rc_node_model::task::request::TaskRequest;
+use rc_node_model::task::request::priority::PriorityRequest;
+use rc_node_model::task::request::requirements::RequirementsRequest;
+use rc_node_model::task::request::retry::RetryRequest;
+use rc_node_model::task::request::sandbox::{SandboxRequest, SizeRequest};
 use std::time::Duration;
 
 /// The values of a list without spaces around them: `a, b` means `b`, not ` b`.
@@ -85,7 +85,7 @@ fn seconds(time: Option<Duration>) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::describe::request::{RawObject, encode, to_json};
-    use rc_node_model::command_payload::CommandPayload;
+    use rc_node_model::command::payload::CommandPayload;
 
     /// The bytes of the task with these flags, which must not depend on whether it was typed or written as JSON.
     fn json(task: &TaskRequest, flags: &TaskFlags) -> String {

@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::prepare::programs::AddedSoftware;
 use rc_node_base::pairs::OrderedFields;
 use rc_node_base::parse_error::json_fault;
-use rc_node_model::request::TaskRequest;
+use rc_node_model::task::request::TaskRequest;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::{RawValue, to_raw_value};

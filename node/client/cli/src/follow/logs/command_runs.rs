@@ -1,7 +1,7 @@
 //! Decides from a task which of its output `exec` and `attach` may leave out as a repetition.
 
 use rc_node_model::api::{HistoryView, TaskDetail, TaskRequest};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_scheduler::ErrorClass;
 use serde_json::value::RawValue;
 

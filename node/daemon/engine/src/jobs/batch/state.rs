@@ -9,7 +9,7 @@ use rc_node_base::clock;
 use rc_node_model::api::{BatchHead, BatchView, DeviceNames, batch_wall_ms, began_again, eta_seconds};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::{DriverError, TaskReport};
-use rc_node_model::request::head::BarrierMarks;
+use rc_node_model::task::request::head::BarrierMarks;
 use rc_scheduler::{BatchFound, BatchId, DeviceId, Status, TaskId};
 use std::collections::BTreeSet;
 

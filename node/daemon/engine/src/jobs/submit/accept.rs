@@ -14,8 +14,8 @@ use rc_node_base::blocking::compute;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchAccepted, BatchHead, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::request::links::{DEPENDENCIES_MAX, dependencies};
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::request::links::{DEPENDENCIES_MAX, dependencies};
+use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::NewTask;
 
 /// Submits tasks as one batch; there must be at least one.

@@ -7,10 +7,10 @@ use crate::submit::convert::convert;
 use rc_node_base::clock;
 use rc_node_driver::handle::restart_drain::is_restart;
 use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};
+use rc_node_model::command::software_notes::SoftwareNote;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
-use rc_node_model::request::each_device::EachDevice;
-use rc_node_model::software_notes::SoftwareNote;
+use rc_node_model::task::request::each_device::EachDevice;
 use rc_scheduler::{Blocked, DeviceId, ExplanationRow, UnmetRequirement};
 
 /// The requests of a batch, with one for each device.

@@ -20,7 +20,7 @@ use rc_node_model::api::{
     TaskRequest, parse_line,
 };
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::request::links::TaskLinker;
+use rc_node_model::task::request::links::TaskLinker;
 use serde::Deserialize;
 
 /// Longest part of a line besides the payload, bytes.

@@ -8,8 +8,8 @@ use rc_node_driver::handle::pending::AcceptedTasks;
 use rc_node_model::api::{BatchAccepted, BatchHead, DeviceNames, InvalidRequest, TaskRequest};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
-use rc_node_model::request::head::BarrierMarks;
-use rc_node_model::trace::TaskTrace;
+use rc_node_model::task::request::head::BarrierMarks;
+use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::{BatchId, BatchPlace, CommandRefusal, NewTask, Status};
 
 /// Adds the place of a request to an error.

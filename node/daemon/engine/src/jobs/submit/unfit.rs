@@ -5,8 +5,8 @@ use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_driver::handle::restart_drain::fits_after_restart;
 use rc_node_model::api::UnfitView;
+use rc_node_model::command::software_notes::software_wait;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
-use rc_node_model::software_notes::software_wait;
 use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
 /// Maximum number of different requirements that are checked.

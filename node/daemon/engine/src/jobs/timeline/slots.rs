@@ -3,7 +3,7 @@
 use rc_node_model::api::{DeviceNames, TimelineView, UsageView};
 use rc_node_model::conventions::LANE_LABEL;
 use rc_node_model::reports::{PeerReport, TaskReport};
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task::metadata::TaskMetadata;
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::could_run;
 use rc_scheduler::{Capacity, TaskSpec};

@@ -6,8 +6,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use rc_node_handler::TaskInfo;
-use rc_node_model::task_error::ErrorClass;
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::error::ErrorClass;
+use rc_node_model::task::limits::TaskLimits;
 use rc_node_sandbox::SandboxConfig;
 use rc_rig::eventually::eventually;
 
@@ -258,7 +258,7 @@ async fn only_what_another_device_may_do_better_is_this_ones_fault() {
     }
     fixture.shell("no-such-program-here || true").await.expect("the line expects it");
     let sandbox =
-        rc_node_model::task_limits::SandboxOptions { allowed_paths: vec!["/srv".into()], ..Default::default() };
+        rc_node_model::task::limits::SandboxOptions { allowed_paths: vec!["/srv".into()], ..Default::default() };
     let ctx = fixture.ctx(TaskLimits { sandbox, ..TaskLimits::default() });
     let error = fixture.handler.execute(ctx.clone(), json!({"argv": ["true"]})).await.unwrap_err();
     assert_eq!(ctx.device_fault(), unable, "another owner may grant it: {error}");

@@ -11,7 +11,7 @@ use cap_std::fs::{Dir, File, MetadataExt, OpenOptions, OpenOptionsExt};
 
 use rc_node_base::disks::known_disks::KnownDisks;
 use rc_node_base::units::show_limit;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::own_paths::{OwnPaths, PathUse, trace};
 
 use crate::handlers::absent_disk;

@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::*;
 use rc_node_handler::TaskInfo;
-use rc_node_model::task_error::ErrorClass;
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::error::ErrorClass;
+use rc_node_model::task::limits::TaskLimits;
 
 struct Rig {
     dir: tempfile::TempDir,

@@ -12,7 +12,7 @@ use rc_scheduler::BlobRef;
 use tokio_util::io::StreamReader;
 
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 
 /// Longest body that is part of the result, bytes.
 const TEXT_BYTES_MAX: usize = 1 << 20;

@@ -21,7 +21,7 @@ use url::{Host, Url};
 use super::IsMember;
 use super::address::{AllowedTarget, is_public, plain};
 use rc_node_base::boxed::DuplexIo;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_streams::network::look_up;
 
 /// Most addresses of one name that are tried.

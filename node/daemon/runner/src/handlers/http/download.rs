@@ -20,7 +20,7 @@ use super::dial::HttpDialler;
 use super::exchange::{StreamingResponse, get};
 use crate::download::{DownloadBody, UrlOpener};
 use rc_node_base::units::{show_duration, show_size};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::http::DataUrl;
 
 /// Longest wait for the response, and for each further part of its body.

@@ -22,7 +22,7 @@ use super::body;
 use super::dial::HttpDialler;
 use crate::handlers::DeviceFault;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::http::{DataUrl, HttpPayload, check_url};
 
 const REDIRECTS_MAX: u32 = 5;

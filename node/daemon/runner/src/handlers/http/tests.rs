@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 use rc_node_handler::{BlobAccess, TaskInfo};
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::limits::TaskLimits;
 use rc_node_store::blobs::BlobError;
 use rc_scheduler::{BlobHash, BlobRef};
 

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::frame::WorkerFrame;
 use super::memory_limit;
 use rc_node_base::units::show_limit;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::{ProcessLauncher, ProcessLimits, ProgramSpec, SandboxedProcess, Signal};
 
 /// Extra time that the pool gives a worker, so that the worker's own limit fires first and gives the better error.

@@ -4,8 +4,8 @@
 use super::script_values::words_of;
 use super::value::{as_text, escape_all};
 use super::{FlowPlan, PlannedTask};
-use crate::command_payload::CommandPayload;
-use crate::data_entry::{DataEntry, url_secret};
+use crate::command::data_entry::{DataEntry, url_secret};
+use crate::command::payload::CommandPayload;
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
 use rc_node_guess::words::paths::MovedInput;

@@ -4,7 +4,7 @@
 
 use super::value::as_text;
 use crate::flow::tree::{DocumentNode, DocumentValue, FlowFileError};
-use crate::placeholder::{StringPart, parts, protected_word};
+use crate::json::placeholder::{StringPart, parts, protected_word};
 use rc_node_guess::shell::values::{ValueSource, WordUse, uses};
 use std::collections::BTreeSet;
 

@@ -78,7 +78,7 @@ fn flow_tasks_accept_all_task_fields() {
     let request = plan(yaml).tasks[0].request();
     assert_eq!((&request["submitter"], &request["speculative"]), (&json!("anna"), &json!(true)));
     let own = ["name", "after", "idempotency_key"];
-    for field in crate::request::task_fields().iter().filter(|field| !own.contains(field)) {
+    for field in crate::task::request::task_fields().iter().filter(|field| !own.contains(field)) {
         // Invalid values are refused later; here only the field's name matters.
         let value = if *field == "task_type" { "echo" } else { "x, task_type: echo" };
         plan(&format!("tasks:\n  a: {{{field}: {value}}}\n"));

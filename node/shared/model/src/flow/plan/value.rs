@@ -3,7 +3,7 @@
 
 use crate::flow::definition::LocatedName;
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, FlowFormat, SourcePosition};
-use crate::placeholder::{StringPart, escaped, parts};
+use crate::json::placeholder::{StringPart, escaped, parts};
 use rc_node_base::names::composed;
 use rc_node_base::suggest::nearest;
 use serde_json::Value;

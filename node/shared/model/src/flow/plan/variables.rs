@@ -3,7 +3,7 @@
 use super::FlowPlanner;
 use super::value::{as_text, escape_all, gap, size_in_memory};
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
-use crate::placeholder::{StringPart, escaped, parts};
+use crate::json::placeholder::{StringPart, escaped, parts};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most memory for all tasks with their variables filled in, bytes. A short file can expand to a very large flow.

@@ -1,8 +1,8 @@
 //! Payloads of `command` that are read, and those that are refused.
 
 use super::*;
-use crate::command_payload::CommandPayload;
-use crate::request::fields::fields_of;
+use crate::command::payload::CommandPayload;
+use crate::task::request::fields::fields_of;
 use serde_json::json;
 
 #[test]

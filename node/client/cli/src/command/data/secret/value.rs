@@ -1,7 +1,7 @@
 //! Reads the value of a secret: from a terminal without showing it, or from standard input.
 
 use crate::error::CliError;
-use rc_node_model::secrets::VALUE_BYTES_MAX;
+use rc_node_model::command::secrets::VALUE_BYTES_MAX;
 use std::io::{self, IsTerminal, Read};
 
 /// Reads the value. A single line of text loses its line end, as in `$(…)`; anything else is a file and stays as it is.

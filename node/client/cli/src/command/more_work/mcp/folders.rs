@@ -4,7 +4,7 @@
 use crate::error::{CliError, ExitKind};
 use crate::software::OwnValue;
 use rc_node_client::describe::software_lists::ListedSoftware;
-use rc_node_model::software_request::InvalidSoftware;
+use rc_node_model::command::software_request::InvalidSoftware;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};

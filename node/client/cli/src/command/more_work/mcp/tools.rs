@@ -1,8 +1,8 @@
 //! The tools that the server offers, as an assistant reads them.
 
 use rc_node_model::conventions::SECONDS_MAX;
-use rc_node_model::quantity::QuantityKind;
-use rc_node_model::request::requirements::{REQUIREMENT_FIELDS, RequirementField, RequirementValue};
+use rc_node_model::task::quantity::QuantityKind;
+use rc_node_model::task::request::requirements::{REQUIREMENT_FIELDS, RequirementField, RequirementValue};
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::routes::{NOT_LIVE, SERVICE, TASK};
 
 pub(crate) async fn secrets_of(client: &mut ApiClient, service: &str) -> Result<Vec<String>, CliError> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::{AccessPolicy, GroupLimits, SandboxTier, TaskCgroup};
 
 use super::granted_paths;

@@ -2,7 +2,7 @@
 //! devices. It runs in the sandbox of every command, so it reaches no file that a command could not.
 
 use rc_node_base::file_system::{directory_builder, set_mode};
-use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command::payload::CommandFile;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rc_node_handler::TaskContext;
 use rc_node_model::map_job::{AGENT_FILES, AGENT_KIND, AgentStart};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::TaskUser;
 use rc_node_streams::tunnel::TunnelHub;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{PortDetours, ProgramSpec, SocketSource};
 use rc_node_serve::{ClientOrigin, ReplicaHub, ServiceConnector, ServiceListener, listen};

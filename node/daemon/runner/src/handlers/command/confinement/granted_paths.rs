@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rc_node_base::disks::known_disks::{AbsentDisk, KnownDisks};
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::places::split_granted;
 use rc_node_sandbox::own_paths::{PathGuard, PathUse, parts_without, trace};

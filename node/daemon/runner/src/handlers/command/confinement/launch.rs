@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rc_node_handler::TaskContext;
-use rc_node_model::command_result::{KEPT_FIELD, ResultFiles};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::command::result::{KEPT_FIELD, ResultFiles};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::TaskUser;
 use rc_node_workdirs::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptReason};

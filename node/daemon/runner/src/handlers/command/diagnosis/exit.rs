@@ -6,8 +6,8 @@
 use rc_node_guess::errors::memory::{ends_with_failed_allocation, has_shell_reported_kill, mentions_kill};
 use rc_node_guess::errors::{missing_program, python};
 use rc_node_guess::words::programs::ShellNeeds;
-use rc_node_model::command_result::MissingSoftware;
-use rc_node_model::software_request::{MissingModule, SoftwareRequest};
+use rc_node_model::command::result::MissingSoftware;
+use rc_node_model::command::software_request::{MissingModule, SoftwareRequest};
 use rc_node_sandbox::Signal;
 use rc_scheduler::{AttemptOutcome, RerunCause};
 

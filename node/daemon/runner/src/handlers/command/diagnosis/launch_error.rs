@@ -4,9 +4,9 @@ use std::io::ErrorKind;
 
 use rc_node_base::text::strip_os_error_code;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::command_result::CommandResult;
-use rc_node_model::software_request::SoftwareRequest;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::command::result::CommandResult;
+use rc_node_model::command::software_request::SoftwareRequest;
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::LaunchError;
 
 use super::missing;

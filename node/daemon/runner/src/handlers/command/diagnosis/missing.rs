@@ -2,7 +2,7 @@
 
 use rc_node_base::system::programs::is_program_name;
 use rc_node_guess::errors::missing_program;
-use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
+use rc_node_model::command::software_request::{CALL_BY_NAME_ADVICE, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_sandbox::directory::OpenDirectory;
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -100,7 +100,7 @@ mod tests {
             assert!(!hint(program, &SoftwareRequest::parse(entries).unwrap(), "").contains("local:"), "{program}");
         }
 
-        let module = rc_node_model::software_request::MissingModule::new("six");
+        let module = rc_node_model::command::software_request::MissingModule::new("six");
         for (entry, is_advised) in [("jq", true), ("python=3.11", false), ("prefer:apt:python3-minimal=3.11", false)] {
             let message = module.message_for(&SoftwareRequest::parse([entry]).unwrap());
             assert_eq!(message.contains("local:python3"), is_advised, "{entry}");

@@ -24,7 +24,7 @@ use rc_node_base::system::programs::is_listed_name;
 use rc_node_guess::errors::missing_program;
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::stop_notice;
+use rc_node_model::command::stop_notice;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::OpenDirectory;
 use rc_node_sandbox::{AccessPolicy, PLACEHOLDERS_SUFFIX, ProgramSpec, Sandbox};

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use rc_node_guess::words::programs::{SHARED_TMP, ShellNeeds};
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{SYSTEM_DIRS, SandboxTier};
 use rc_scheduler::{DeviceId, RerunCause, RerunMark};

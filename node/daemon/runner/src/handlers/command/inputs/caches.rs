@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use rc_node_base::file_details::{from_nanoseconds, to_nanoseconds};
 use rc_node_handler::{CacheScope, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
 use rc_node_workdirs::{CacheTurn, KeptDirs};

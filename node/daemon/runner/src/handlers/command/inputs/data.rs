@@ -22,7 +22,7 @@ use serde_json::Value;
 use changes::ViewState;
 use placement::{DataMethod, DataPlacement};
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::data::{DataInput, DataKind};
 use rc_node_sandbox::{DATA_DIR, PlacedPath, Sandbox, SandboxTier};
 use rc_node_store::blobs::{BlobRepository, PinGuard};

@@ -1,8 +1,8 @@
 //! Reads the private variables of a command, which are in a blob because guests can read every payload.
 
 use rc_node_handler::TaskContext;
-use rc_node_model::privacy::read_env_blob;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
+use rc_node_model::task::privacy::read_env_blob;
 use rc_node_model::task_types::command::CheckedCommand;
 
 /// More than the system passes to a program.

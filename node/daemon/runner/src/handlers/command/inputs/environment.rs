@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::conventions::SOFTWARE_VARIABLE;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_software::{EnvironmentGuard, EnvironmentStore};
 use rc_scheduler::{DeviceFault, RerunCause};

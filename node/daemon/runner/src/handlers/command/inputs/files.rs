@@ -17,7 +17,7 @@ use rc_node_base::disks::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use rc_node_base::units::show_size;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_model::task_types::folder::CommandFolder;
 use rc_node_sandbox::directory::{FileKind, FileStatus};

@@ -7,7 +7,7 @@ use std::{fs, io};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::serve::ServeOptions;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_packages::image_name::ENTRYPOINT;
 use rc_node_sandbox::removal::remove_path;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_tree::kept::{FETCHED_FILE, FILES_DIR, FolderUpdate, named, provide_home, provide_links, read_json};
 use rc_node_tree::{TreeError, TreeFailure};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rc_node_base::file_details::is_system_path;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::places::split_granted;
 use rc_node_sandbox::{NESTED_WORK, PlacedPath, SandboxTier, can_place};
 

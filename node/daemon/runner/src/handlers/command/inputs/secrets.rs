@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use rc_node_base::file_details::FileDetails;
 use rc_node_handler::TaskContext;
-use rc_node_model::secrets::{APPROVAL_VARIABLE, SecretUse, TaskApproval};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::command::secrets::{APPROVAL_VARIABLE, SecretUse, TaskApproval};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile};
 use rc_node_secrets::{ReleaseError, SecretVault};
 use rc_scheduler::{BlobHash, DeviceFault};

@@ -36,7 +36,7 @@ use rc_node_base::file_details::FileLink;
 use rc_node_base::locks::locked;
 use rc_node_guess::errors::paths::{refused_by_git, report_of_taken_path, reports_mount_error};
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
 use rc_node_sandbox::file_calls::can_watch;
 use rc_node_sandbox::{PlacedPath, ProgramChannels, SandboxTier};

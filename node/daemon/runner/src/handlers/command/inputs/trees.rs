@@ -1,7 +1,7 @@
 //! Copies the directories of `in` into a command's work directory.
 
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::InputTree;
 use rc_node_tree::{BlobSource, TreeError, TreeFailure, TreeRoot, UnpackOptions, unpack};
 use rc_scheduler::BlobHash;

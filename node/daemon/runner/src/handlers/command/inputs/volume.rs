@@ -8,7 +8,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_estimate;
 use rc_node_guess::words::paths::possible_file_names;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{ProgramSpec, SandboxTier, TaskProcesses, can_alias};
 use rc_node_tree::kept::{FILES_DIR, close_view, flatten};

@@ -12,10 +12,10 @@ use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_handler::TaskContext;
-use rc_node_model::command_payload::CommandFile;
-use rc_node_model::command_result::{CommandResult, ResultArchive};
-use rc_node_model::inline_files::INLINE_BYTES_MAX;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::command::inline_files::INLINE_BYTES_MAX;
+use rc_node_model::command::payload::CommandFile;
+use rc_node_model::command::result::{CommandResult, ResultArchive};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::directory::FileStatus;
 
 use super::search::{OutputRoot, search};

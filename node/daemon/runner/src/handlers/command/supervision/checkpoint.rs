@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_checkpoint::{AttemptCheckpoints, CheckpointRepository, StateDirectory};
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{ProgramSpec, SandboxedProcess, TaskProcesses};
 use std::io::ErrorKind;

@@ -13,8 +13,8 @@ use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use rc_node_handler::{OutputStream, STREAM_BYTES_MAX, TaskContext};
-use rc_node_model::command_result::ResultOutput;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::command::result::ResultOutput;
+use rc_node_model::task::error::TaskError;
 
 /// Size of the buffer between the output and the blob.
 const PIPE_BYTES: usize = 64 * 1024;

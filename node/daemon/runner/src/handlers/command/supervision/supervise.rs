@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
 
 use super::checkpoint::CommandCheckpoints;

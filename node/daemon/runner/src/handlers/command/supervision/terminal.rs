@@ -2,7 +2,7 @@
 //! stored.
 
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::SandboxedProcess;
 use rc_node_terminal::{CommandStreams, TerminalHub, TerminalSession};

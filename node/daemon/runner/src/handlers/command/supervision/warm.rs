@@ -21,12 +21,12 @@ pub use pool::WarmPool;
 pub(crate) use process::TASK_FILE;
 use process::WarmProcess;
 use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_model::command::secrets::APPROVAL_VARIABLE;
 use rc_node_model::conventions::{GPU_VARIABLE, MEMORY_VARIABLE};
-use rc_node_model::secrets::APPROVAL_VARIABLE;
-use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_limits::TaskLimits;
+use rc_node_model::task::error::{ErrorClass, TaskError};
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_model::task::warm::{CALL_FIELDS, NOT_ONE_LINE};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
-use rc_node_model::warm::{CALL_FIELDS, NOT_ONE_LINE};
 use rc_node_sandbox::ProgramSpec;
 use rc_node_software::EnvironmentGuard;
 

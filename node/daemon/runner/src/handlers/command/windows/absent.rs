@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rc_node_guess::shell::is_shell_or_script;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{ProgramSpec, SandboxedProcess, TaskProcesses, WindowSize};
 use rc_scheduler::DeviceFault;

@@ -14,7 +14,7 @@ use rc_scheduler::{BlobHash, BlobRef};
 
 use rc_node_base::file_details::from_nanoseconds;
 use rc_node_handler::TaskContext;
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::data::DataKind;
 use rc_node_store::blobs::BlobRepository;
 use rc_node_tree::{BlobSource, TreeRoot, UnpackOptions, find_entries, unpack};

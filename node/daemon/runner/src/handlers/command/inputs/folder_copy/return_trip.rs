@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use rc_node_handler::TaskContext;
-use rc_node_model::command_result::ResultFiles;
+use rc_node_model::command::result::ResultFiles;
 use rc_node_store::blobs::{BlobError, BlobRepository};
 use rc_node_tree::{BlobSink, LocalTree, TreeSelection, UploadSource, WalkOptions};
 use rc_scheduler::{BlobHash, BlobRef};

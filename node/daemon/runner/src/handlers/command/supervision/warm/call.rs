@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::task::error::TaskError;
 use rc_node_sandbox::ProcessExit;
 
 use super::meter::ProcessMeter;

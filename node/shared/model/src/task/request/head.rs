@@ -2,8 +2,8 @@
 
 use super::WORD_BYTES_MAX;
 use super::number::{InvalidRequest, text};
-pub use crate::task_metadata::BatchHead;
-use crate::task_metadata::TaskMetadata;
+pub use crate::task::metadata::BatchHead;
+use crate::task::metadata::TaskMetadata;
 use rc_scheduler::TaskSpec;
 
 /// Longest description in bytes.

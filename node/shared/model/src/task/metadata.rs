@@ -3,8 +3,8 @@
 //! The bytes are part of a task's id, so the order of the fields and the omission of unset ones must not change. A
 //! stored object is never written again: fields of later versions, and the data of embedding programs, stay as they are.
 
-use super::lazy_field::LazyField;
-use super::task_limits::SandboxOptions;
+use super::limits::SandboxOptions;
+use crate::json::lazy_field::LazyField;
 use rc_node_base::text::mentions;
 use rc_scheduler::{BlobSizes, Bytes, TaskSpec};
 use serde::{Deserialize, Serialize};
@@ -63,8 +63,8 @@ pub struct TaskMetadata<'a> {
     pub(crate) barriers: LazyField<'a, u32>,
     /// The approval of a command with secrets.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
-    pub(crate) approval: LazyField<'a, crate::secrets::TaskApproval>,
-    /// The lengths of the blobs that the task reads; see [`crate::task_data`].
+    pub(crate) approval: LazyField<'a, crate::command::secrets::TaskApproval>,
+    /// The lengths of the blobs that the task reads; see [`crate::task::data`].
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) input_bytes: LazyField<'a, BlobSizes>,
     /// The estimated lengths on a slow link, of those that compress.

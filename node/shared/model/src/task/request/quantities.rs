@@ -3,7 +3,7 @@
 
 use super::number::InvalidRequest;
 use super::requirements::{GB_BYTES, REQUIREMENT_FIELDS, RequirementValue};
-use crate::quantity::QuantityKind;
+use crate::task::quantity::QuantityKind;
 use crate::task_types::built_in;
 use rc_node_base::pairs::{OrderedFields, spliced};
 use rc_node_base::switch::parse_switch;

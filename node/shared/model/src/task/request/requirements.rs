@@ -3,7 +3,7 @@
 use super::number::{InvalidRequest, count, scaled, scaled_u32, seconds, text, texts, word};
 use super::{WORD_BYTES_MAX, or_default};
 use crate::conventions::NO_TIMEOUT;
-use crate::quantity::QuantityKind;
+use crate::task::quantity::QuantityKind;
 use rc_node_base::suggest::nearest;
 use rc_node_base::units::{UnitError, parse_number, parse_percent, parse_size_in};
 use rc_scheduler::reservation::Reservation;

@@ -15,10 +15,10 @@ pub mod requirements;
 pub mod retry;
 pub mod sandbox;
 
-use crate::command_payload::CommandPayload;
-use crate::number_literals::keep_spelling;
-use crate::task_limits::SandboxOptions;
-use crate::task_metadata::TaskMetadata;
+use crate::command::payload::CommandPayload;
+use crate::json::number_literals::keep_spelling;
+use crate::task::limits::SandboxOptions;
+use crate::task::metadata::TaskMetadata;
 use crate::task_types::places::split_granted;
 use crate::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
 use blob::BlobRequest;
@@ -148,7 +148,7 @@ pub struct TaskRequest {
     /// For the run of a schedule: the only approvals that it gets.
     #[serde(skip)]
     #[doc(hidden)]
-    pub approvals: Option<std::sync::Arc<crate::secrets::ScheduleApprovals>>,
+    pub approvals: Option<std::sync::Arc<crate::command::secrets::ScheduleApprovals>>,
     /// The task belongs to a flow or a stored schedule, which a ban on the network that it needs does not make invalid.
     #[serde(skip)]
     #[doc(hidden)]
@@ -260,7 +260,8 @@ impl TaskRequest {
             self.payload = payload;
         }
 
-        self.payload = crate::inline_files::with_table(&self.task_type, &self.payload)?.unwrap_or(self.payload);
+        self.payload =
+            crate::command::inline_files::with_table(&self.task_type, &self.payload)?.unwrap_or(self.payload);
         let spelled = keep_spelling(&self.task_type, self.payload.get());
         let payload = spelled.and_then(|text| RawValue::from_string(text).ok()).unwrap_or(self.payload);
         exact("payload", payload.get())?;

@@ -6,7 +6,7 @@
 use super::placeholder::{
     MalformedPlaceholder, PathStep, ResultReference, StringPart, escaped, original, parts, portable, protected_word,
 };
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_node_base::pairs::spliced;
 use rc_node_base::text::mentions;
 use rc_node_guess::shell::values::{UnsafeValue, ValueSource, WordUse, uses};

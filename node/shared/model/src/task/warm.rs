@@ -1,9 +1,11 @@
 //! Says how a task asks for a process that stays for further tasks, and which tasks can share one. Starts no process.
 
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
+use crate::json::payload_fields::PayloadFields;
+use crate::task::error::TaskError;
 use crate::task_types::built_in;
 use crate::task_types::cache::CacheUse;
-use crate::{payload_fields::PayloadFields, task_error::TaskError, task_types::command::CommandStdin};
+use crate::task_types::command::CommandStdin;
 use rc_node_base::text::mentions;
 use rc_node_base::units::{parse_duration, show_duration};
 use rc_scheduler::{BlobHash, TaskSpec};

@@ -4,7 +4,7 @@
 
 use super::data_entry::DataEntry;
 use super::inline_files::InlineFiles;
-use super::lazy_field::LazyField;
+use crate::json::lazy_field::LazyField;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -107,7 +107,7 @@ pub struct CommandPayload<'a> {
     /// The directory that lasts from one command to the next, as `NAME:DIR`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub volume: LazyField<'a, String>,
-    /// The software that the command needs: the entries of a [`SoftwareRequest`](crate::software_request::SoftwareRequest).
+    /// The software that the command needs: the entries of a [`SoftwareRequest`](crate::command::software_request::SoftwareRequest).
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub with: LazyField<'a, Vec<String>>,
 }
@@ -174,7 +174,13 @@ impl<'a> CommandPayload<'a> {
 
     /// Says from which directory below the work directory the local projects in `with` are named.
     pub fn set_project_base(&mut self, dir: &str) {
-        if self.with.clone().read().iter().flatten().any(|entry| entry.starts_with(crate::software_request::PIP_FILES))
+        if self
+            .with
+            .clone()
+            .read()
+            .iter()
+            .flatten()
+            .any(|entry| entry.starts_with(crate::command::software_request::PIP_FILES))
         {
             self.add_variable(rc_node_packages::pip_files::PROJECT_BASE_VARIABLE, dir.to_owned());
         }

@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn a_list_has_the_positions_of_the_first_releases() {
         let read = |fields: &str| {
-            let task: crate::request::TaskRequest =
+            let task: crate::task::request::TaskRequest =
                 serde_json::from_str(&format!(r#"{{"task_type": "echo", {fields}}}"#)).unwrap();
             format!("{task:?}")
         };

@@ -3,12 +3,12 @@
 
 use super::{SECRET_PREFIX, SecretUse, required_secrets};
 use crate::capabilities::SECRETS_CAPABILITY;
-use crate::command_payload::CommandPayload;
-use crate::interpolate::used_names;
-use crate::request::number::InvalidRequest;
-use crate::software_notes::{software_of, software_permission};
-use crate::task_limits::SandboxOptions;
-use crate::task_metadata::TaskMetadata;
+use crate::command::payload::CommandPayload;
+use crate::command::software_notes::{software_of, software_permission};
+use crate::json::interpolate::used_names;
+use crate::task::limits::SandboxOptions;
+use crate::task::metadata::TaskMetadata;
+use crate::task::request::number::InvalidRequest;
 use rc_scheduler::{Capacity, NewTask, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use super::number::{InvalidRequest, count, scaled, text};
 use super::or_default;
 use crate::conventions::SECONDS_MAX;
-use crate::task_limits::{NETWORK, SandboxOptions};
+use crate::task::limits::{NETWORK, SandboxOptions};
 use crate::task_types::{PayloadNeeds, built_in};
 use rc_node_base::units;
 use serde::{Deserialize, Serialize};

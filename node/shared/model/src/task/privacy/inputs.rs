@@ -3,10 +3,10 @@
 
 use super::{is_private, may_have_private_command};
 use crate::api::{TaskRequest, unseen_device};
-use crate::command_payload::CommandPayload;
-use crate::inline_files::{hash_of, with_table};
-use crate::lazy_field::LazyField;
-use crate::task_error::TaskError;
+use crate::command::inline_files::{hash_of, with_table};
+use crate::command::payload::CommandPayload;
+use crate::json::lazy_field::LazyField;
+use crate::task::error::TaskError;
 use crate::task_types::command::check_variable;
 use rc_node_base::text::mentions;
 use rc_scheduler::BlobHash;

@@ -2,7 +2,7 @@
 //! and a payload may state some; the device that accepts the task notes the others in its metadata.
 
 use crate::job::JobRef;
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_node_base::text::mentions;
 use rc_scheduler::reservation::CORES_FIELD;
 use rc_scheduler::{BlobHash, BlobSizes, LARGE_DATA_BYTES, TaskSpec};

@@ -83,7 +83,7 @@ fn a_missing_module_is_read_from_the_output_and_from_the_message() {
         ("/usr/bin/python3: No module named pytest", "pytest"),
     ] {
         let read = crate::compat::missing_software(&MissingModule::new(missing_module(line).unwrap()).message());
-        assert_eq!(read, Some(crate::command_result::MissingSoftware::Module(name.to_owned())));
+        assert_eq!(read, Some(crate::command::result::MissingSoftware::Module(name.to_owned())));
     }
     assert_eq!(missing_module("warning: No module named 'a'"), None);
 }

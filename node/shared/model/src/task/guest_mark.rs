@@ -1,7 +1,7 @@
 //! Marks the tasks that members submit for a guest: the runs of its schedules, the replicas of its services, and the later
 //! parts of its large batches.
 
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_scheduler::{DeviceId, TaskSpec};
 
 /// The label with the id of the guest.

@@ -12,7 +12,7 @@ mod ids;
 pub use context::{BadTraceparent, SpanId, TraceContext, TraceId};
 pub use ids::TraceIds;
 
-use crate::task_metadata::TaskMetadata;
+use crate::task::metadata::TaskMetadata;
 use rc_scheduler::{Bytes, Epoch, NewTask, TaskId, TaskSpec};
 use std::fmt;
 use std::str::FromStr;

@@ -3,8 +3,8 @@
 
 use super::TaskRequest;
 use super::number::InvalidRequest;
-use crate::interpolate;
-use crate::placeholder::portable;
+use crate::json::interpolate;
+use crate::json::placeholder::portable;
 use rc_node_base::names::composed;
 use rc_scheduler::TaskId;
 use serde_json::value::RawValue;

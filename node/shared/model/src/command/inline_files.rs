@@ -4,7 +4,7 @@
 //! hashes, so a reader that takes the table out and stores it as blobs has the usual payload or result.
 
 use crate::api::InvalidRequest;
-use crate::command_payload::CommandPayload;
+use crate::command::payload::CommandPayload;
 use data_encoding::BASE64;
 use rc_node_base::text::mentions;
 use rc_scheduler::BlobHash;

@@ -1,8 +1,8 @@
 //! The result of `command`: one JSON object with its output and the files that it left. Readers take the part that they
 //! need, and ignore fields that they do not know.
 
-use super::command_payload::CommandFile;
 use super::inline_files::InlineFiles;
+use super::payload::CommandFile;
 use rc_node_base::file_details::{FileLink, OutputDetails};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 
-use super::task_error::TaskError;
+use crate::task::error::TaskError;
 use rc_node_base::suggest::nearest;
 
 /// The fields of a payload that is a JSON object.

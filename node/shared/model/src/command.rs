@@ -1,0 +1,10 @@
+//! The task type `command`: its payload, its result, and the software and secrets that it names.
+
+pub mod data_entry;
+pub mod inline_files;
+pub mod payload;
+pub mod result;
+pub mod secrets;
+pub mod software_notes;
+pub mod software_request;
+pub mod stop_notice;
