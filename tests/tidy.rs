@@ -7,6 +7,8 @@ mod ci;
 mod crates;
 #[path = "tidy/engine.rs"]
 mod engine;
+#[path = "tidy/folders.rs"]
+mod folders;
 #[path = "tidy/jobs.rs"]
 mod jobs;
 #[path = "tidy/rebuilds.rs"]
