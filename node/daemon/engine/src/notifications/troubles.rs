@@ -1,7 +1,6 @@
 //! Raises and ends the troubles of jobs, devices and this device's store. The notifier delivers them.
 
 use super::NotificationOperations;
-use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::health::HealthOperations;
 use crate::jobs::{FetchLine, Job};

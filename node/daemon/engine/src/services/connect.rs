@@ -2,7 +2,6 @@
 
 use super::ServiceEntry;
 use super::ServiceOperations;
-use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use crate::operations::ClusterOperations;
 use crate::submit::connections::{FIELD, services_of};
