@@ -6,8 +6,8 @@ use rc_scheduler::{BatchId, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The number of jobs that are remembered. They take about 300 KB.
-const JOBS_MAX: usize = 4_096;
+/// The number of single tasks that are remembered, and that of other jobs. Together they take about 300 KB.
+const JOBS_MAX: usize = 2_048;
 
 /// A task that stands for its job. A newer one is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,7 +26,11 @@ impl JobStart {
 
 /// The first tasks of the newest jobs. A purged task stays until newer ones displace it, so readers check that it exists.
 #[derive(Debug, Default)]
-pub(crate) struct JobStarts(BTreeSet<JobStart>);
+pub(crate) struct JobStarts {
+    /// Kept apart, so that no number of single tasks displaces a batch.
+    singles: BTreeSet<JobStart>,
+    batches: BTreeSet<JobStart>,
+}
 
 impl JobStarts {
     /// Adds a task if it begins a job.
@@ -37,13 +41,37 @@ impl JobStarts {
             return;
         }
 
-        self.0.insert(JobStart { submitted_ms, task, batch });
-        if self.0.len() > JOBS_MAX {
-            self.0.pop_first();
+        self.insert(JobStart { submitted_ms, task, batch });
+    }
+
+    fn insert(&mut self, start: JobStart) {
+        let starts = if start.batch.is_some() { &mut self.batches } else { &mut self.singles };
+        starts.insert(start);
+        if starts.len() > JOBS_MAX {
+            starts.pop_first();
         }
     }
 
     pub(crate) fn to_vec(&self) -> Vec<JobStart> {
-        self.0.iter().copied().collect()
+        self.singles.iter().chain(&self.batches).copied().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn single_tasks_displace_no_batch() {
+        let batch = JobStart { submitted_ms: 0, task: TaskId([0; 16]), batch: Some(BatchId([1; 16])) };
+        let mut starts = JobStarts::default();
+        starts.insert(batch);
+        for submitted_ms in 1..=3 * JOBS_MAX as u64 {
+            starts.insert(JobStart { submitted_ms, batch: None, ..batch });
+        }
+
+        let kept = starts.to_vec();
+        assert!(kept.contains(&batch));
+        assert_eq!(kept.len(), JOBS_MAX + 1);
     }
 }
