@@ -77,6 +77,9 @@ impl<N: NodeApi> JobOperations<'_, N> {
     /// Asks the devices for the jobs that a full list of tasks may hide.
     async fn hidden_jobs(&self, query: JobQuery, depth: SearchDepth) -> Result<HiddenJobs, ApiProblem> {
         let mut hidden = HiddenJobs::default();
+        // These come first, because devices with an older version can only list their batches.
+        hidden.batches.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
+
         if let Some(node) = self.cluster.node().driver_handle()
             && depth == SearchDepth::All
         {
@@ -93,9 +96,6 @@ impl<N: NodeApi> JobOperations<'_, N> {
             let reports = each(singles.into_iter(), |task| node.task(task)).await.into_iter().flatten();
             hidden.singles = reports.filter(|task| task.status.is_terminal() == query.ended).collect();
         }
-
-        // Devices with an older version can only list their batches.
-        hidden.batches.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
         Ok(hidden)
     }
 
