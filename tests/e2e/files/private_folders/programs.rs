@@ -78,6 +78,11 @@ fn an_editable_project_that_a_program_brings_makes_its_command_private() {
 
     for line in ["-- mine", "--with local:python3 -- python3 -c 'import mine'"] {
         let sent = place.ok(&format!(". ../v/bin/activate; rc-node exec --dry-run {line}"));
-        assert!(sent.contains("app") && sent.contains("RC_PRIVATE_PROJECT"), "{line}: {sent}");
+        assert!(sent.contains("app") && sent.contains("PRIVATE_RC_PROJECT"), "{line}: {sent}");
     }
+
+    // The project itself would need the Internet, so only its mark is submitted.
+    let marked = "rc-node exec --detach --env RCNODE_PRIVATE=PRIVATE_RC_PROJECT --env PRIVATE_RC_PROJECT=1 -- true";
+    let task = place.ok(&format!("rc-node show -o json $({marked})"));
+    assert!(task.contains("env_blob"), "{task}");
 }

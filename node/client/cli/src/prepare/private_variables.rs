@@ -11,8 +11,8 @@ use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::PEERS;
 use rc_node_model::task::privacy::PRIVATE_NAMES_VARIABLE;
 
-/// A private variable that only serves to make its task private.
-const PROJECT_VARIABLE: &str = "RC_PRIVATE_PROJECT";
+/// A private variable that only serves to make its task private. Names that begin with `RC_` or `RCNODE_` cannot be private.
+const PROJECT_VARIABLE: &str = "PRIVATE_RC_PROJECT";
 
 /// Makes a command private whose `local:` program has brought an editable project along as a further input.
 pub(crate) async fn mark_project(flags: &mut CommandFlags, paths: &NodePaths) {
