@@ -106,11 +106,9 @@ pub(crate) struct WorkDirSnapshot {
     pub(crate) kept_home: Option<PathBuf>,
     /// The command's home directory as the node sees it, which may be in that volume.
     #[cfg(unix)]
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux mounts the folder"))]
     pub(crate) home_dir: PathBuf,
     /// The path of the folder below the work directory, if it is in that volume.
     #[cfg(unix)]
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux mounts the folder"))]
     pub(crate) kept_folder_dir: Option<PathBuf>,
     #[cfg(target_os = "linux")]
     pub(crate) side_mounts: Option<super::side_mounts::SideMounts>,
