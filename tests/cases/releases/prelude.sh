@@ -58,13 +58,16 @@ own_node() {
     until api /v1/peers >/dev/null; do kill -0 $node && sleep 0.2 || exit; done
 }
 
-# with_disk LINE: runs a line beside its own node, which grants a disk that is mounted at $disk. Needs root.
+# with_disk GRANT LINE: runs a line beside its own node, with a disk at $disk, which is media/usb. Needs root.
 with_disk() {
     export -f own_node api
-    mkdir usb
+    mkdir -p media/usb
     # shellcheck disable=SC2016
-    disk=$PWD/usb unshare --mount bash -c 'mount -t tmpfs none "$disk"; echo one >"$disk/a"
-        own_node --allow read_files,serve --allowed-path "$disk"; eval "$0"' "$1"
+    disk=$PWD/media/usb unshare --mount bash -c 'mount -t tmpfs none "$disk"; echo one >"$disk/a"
+        own_node --allow read_files,serve --allowed-path "$PWD/$0"; eval "$1"' "$@"
+    local code=$?
+    rm -r media
+    return $code
 }
 
 # rest_for SECONDS: lets the device rest for so long, outside its owner's hours.
