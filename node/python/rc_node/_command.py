@@ -469,7 +469,7 @@ class OutputPrinter:
         if done.returncode != 0 or self._continuing is None:
             return
         if not self._continuing.fits():
-            why = "the command has started again for a missing program, and has not printed the same lines"
+            why = "the command has started again, and has not printed the same lines"
             raise Error(f"part of the output is missing: {why}", code="output_missing", hint="use capture_output=True")
         if self._continuing.has_replaced_lines():
             log.warning("the first lines are from the stopped attempt, and differ in the last one")

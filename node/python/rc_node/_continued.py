@@ -7,7 +7,7 @@ the user has. Each must have as many words as before, and no line that was repla
 from __future__ import annotations
 
 #: The start of the notice with which a device stops such a run.
-STOP_NOTICE = b"rc-node: the command stops here and starts again, because it lacks `"
+STOP_NOTICE = b"rc-node: the command stops here and starts again, because "
 
 
 class ContinuingRun:

@@ -85,6 +85,32 @@ for _ in range(3000): open("t", "w").close(); os.rename("t", "u"); os.unlink("u"
 signal.setitimer(0, 0)"#;
 
 #[test]
+#[ignore = "needs sandbox level 2, Python and git"]
+fn a_command_that_runs_again_for_its_folder_prints_each_line_once() {
+    rc_rig::needs!(Program("python3"), Program("git"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+
+    let replace =
+        r#"import os, shutil; d = os.path.expanduser("~/top/app"); shutil.rmtree(d); shutil.copytree(".", d)"#;
+    for (middle, count) in [
+        ("find ~ -name '*.tmp' -delete; ls | wc -l".to_owned(), 4),
+        (format!("python3 -c '{replace}'; ls ~/top/app | wc -l"), 4),
+        (r#"python3 -c 'import os; os.makedirs(os.path.expanduser("~/top/app"))'; ls ~/top/app | wc -l"#.to_owned(), 0),
+        (
+            "export GIT_DIR=/tmp/g GIT_WORK_TREE=.; git init -q; git add ~/top/app/a || sleep 1; git ls-files | wc -l"
+                .to_owned(),
+            1,
+        ),
+    ] {
+        let [printed, left, said] = in_home_folder(&place, &format!("echo begin; sleep 1; {middle}; echo end"));
+        assert_eq!([printed, left], [format!("begin {count} end"), FOLDER.to_owned()], "{middle}: {said}");
+        assert!(said.contains("repeated an attempt"), "{middle}: {said}");
+    }
+}
+
+#[test]
 #[ignore = "needs sandbox level 2, Python, git and rsync"]
 fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
     rc_rig::needs!(Program("python3"), Program("git"), Program("rsync"));

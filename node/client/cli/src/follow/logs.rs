@@ -157,7 +157,7 @@ impl PrintedLog {
             return Ok(());
         }
 
-        let why = "the command has started again for a missing program, and has not printed the same lines";
+        let why = "the command has started again, and has not printed the same lines";
         let hint = format!("rc-node logs {id} prints the output of the complete run");
         Err(CliError::new(exit, "part of the output is missing", why, hint))
     }

@@ -7,6 +7,7 @@ pub(super) mod checkpoint;
 pub(super) mod output;
 pub(super) mod output_spill;
 pub(super) mod replica;
+pub(super) mod rerun_alarm;
 pub(super) mod supervise;
 pub(super) mod suspension;
 #[cfg(unix)]

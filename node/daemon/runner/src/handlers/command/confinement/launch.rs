@@ -221,6 +221,10 @@ impl CommandHandler {
         drop(hold);
         let bounds = UsageLimits {
             placeholders: inputs.placeholders.clone(),
+            #[cfg(target_os = "linux")]
+            rerun_alarm: inputs.side_mounts.as_ref().and_then(|mounts| mounts.rerun_alarm()),
+            #[cfg(not(target_os = "linux"))]
+            rerun_alarm: None,
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,

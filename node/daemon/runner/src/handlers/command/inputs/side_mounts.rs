@@ -22,6 +22,7 @@
 //! A device that cannot watch calls mounts the folder read-only, and has only the rule about failures.
 
 mod folder_guard;
+mod lesson_finder;
 mod mount;
 mod mount_point;
 mod removed_files;
@@ -34,8 +35,9 @@ use std::sync::{Arc, Mutex};
 
 use rc_node_base::file_details::FileLink;
 use rc_node_base::locks::locked;
-use rc_node_guess::errors::paths::{refused_by_git, report_of_taken_path, reports_mount_error};
+use rc_node_guess::errors::paths::report_of_taken_path;
 use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_model::command::stop_notice;
 use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
 use rc_node_sandbox::file_calls::can_watch;
@@ -43,6 +45,7 @@ use rc_node_sandbox::{PlacedPath, ProgramChannels, SandboxTier};
 use rc_scheduler::{RerunCause, RerunMark};
 
 use folder_guard::FolderGuard;
+use lesson_finder::LessonFinder;
 use mount::SideMount;
 use mount_point::MountPoint;
 use watcher::MountWatcher;
@@ -51,6 +54,7 @@ use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::folder_copy::links::without_dots;
 use crate::handlers::command::CommandHandler;
+use crate::handlers::command::supervision::rerun_alarm::RerunAlarm;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause};
 
 /// Most tasks that are remembered. A task comes back at once.
@@ -59,13 +63,29 @@ const HINDERED_MAX: usize = 1024;
 const REMOVED_DIR: &str = "removed";
 
 /// The change that the next attempt of a task needs.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 enum MountLesson {
     /// The mount with this path for the user is left out.
     Absent(PathBuf),
     CloseWatch,
     /// The command starts in `~/FOLDER`, so that relative paths and paths from the home directory use one mount.
     StartAtHome,
+}
+
+impl MountLesson {
+    /// The reason for the repetition, for people.
+    fn why(&self) -> String {
+        match self {
+            Self::Absent(path) => format!("{} was in its way, so it runs without that path", path.display()),
+            Self::CloseWatch => {
+                "it may have deleted or renamed files through the home directory, so it runs with those calls watched"
+                    .to_owned()
+            }
+            Self::StartAtHome => {
+                "git has refused a path through the home directory, so the command starts there".to_owned()
+            }
+        }
+    }
 }
 
 /// The ids of tasks that have to run again because of a mount, each with its lesson. The newest is last.
@@ -97,6 +117,7 @@ pub(crate) struct SideMounts {
     watcher: Arc<MountWatcher>,
     is_watched: bool,
     starts_at_home: bool,
+    finder: Option<Arc<LessonFinder>>,
     /// The [links to the folder's neighbours](link_neighbours).
     links: Vec<MountPoint>,
 }
@@ -127,30 +148,22 @@ impl SideMounts {
         Some(folder.seen.components().chain(dir.strip_prefix(&folder.source).ok()?.components()).collect())
     }
 
-    /// Whether git has refused a path through `~/FOLDER`, because the command has started at the folder's other path.
-    fn needs_start_at_home(&self, stderr: &str) -> bool {
-        let mounts = self.watcher.mounts();
-        let Some(folder) = mounts.iter().find(|mount| mount.guard.is_some() && !mount.is_unmounted) else {
-            return false;
-        };
-
-        let mut refused_paths = refused_by_git(stderr);
-        self.is_watched && !self.starts_at_home && refused_paths.any(|path| folder.is_blamed_by(path, false))
+    /// The alarm that stops the command once it has to run again.
+    pub(crate) fn rerun_alarm(&self) -> Option<RerunAlarm> {
+        Some(RerunAlarm::new(Arc::<LessonFinder>::clone(self.finder.as_ref()?)))
     }
 
-    /// Whether an attempt without a close watch might have ended differently with one.
-    fn needs_close_watch(&self, inputs: &WorkDirSnapshot, stderr: &str) -> bool {
-        if !self.is_watched || self.watcher.is_close {
-            return false;
+    /// The mount that a failed command has found in its way.
+    fn blamed_mount(&self, ctx: &TaskContext, stderr: &str) -> Option<MountLesson> {
+        let report = report_of_taken_path(stderr)?;
+        let all = self.watcher.mounts();
+        let mount = all.iter().find(|mount| mount.is_blamed_by(report, self.is_watched))?;
+        if all.iter().any(|other| other.shown == mount.shown && other.is_unmounted) {
+            return None;
         }
 
-        let is_gone = |path: &PathBuf| inputs.dirs.work.join(path).symlink_metadata().is_err();
-        let might_have_spared = self
-            .watcher
-            .mounts()
-            .iter_mut()
-            .any(|mount| mount.guard.as_mut().is_some_and(FolderGuard::might_have_spared));
-        (might_have_spared && inputs.files.keys().any(is_gone)) || reports_mount_error(stderr)
+        ctx.output(OutputStream::Stderr, mount.absence_notice().as_bytes());
+        Some(MountLesson::Absent(mount.shown.clone()))
     }
 }
 
@@ -206,7 +219,9 @@ impl CommandHandler {
             let links = link_neighbours(&inputs).unwrap_or_default();
             let is_watched = can_watch(inputs.user.is_some());
             let starts_at_home = self.hindered_tasks.has(ctx, &MountLesson::StartAtHome);
-            inputs.side_mounts = Some(SideMounts { watcher, is_watched, starts_at_home, links });
+            let finder = (is_watched && may_run_again(ctx, payload))
+                .then(|| Arc::new(LessonFinder::new(Arc::clone(&watcher), starts_at_home, &inputs)));
+            inputs.side_mounts = Some(SideMounts { watcher, is_watched, starts_at_home, finder, links });
         }
         inputs
     }
@@ -256,40 +271,21 @@ impl CommandHandler {
         ended: &Result<CommandEnd, TaskError>,
     ) -> Result<(), TaskError> {
         let Some(mounts) = inputs.side_mounts.take() else { return Ok(()) };
-        let Some(end) = ended.as_ref().ok().filter(|end| matches!(end.why, CommandEndCause::Exited)) else {
-            return Ok(());
+        let final_lesson = || {
+            let end = ended.as_ref().ok().filter(|end| matches!(end.why, CommandEndCause::Exited))?;
+            let stderr = may_run_again(ctx, payload).then(|| ctx.captured().1.text())?;
+            let found = mounts.finder.as_ref().and_then(|finder| finder.final_lesson(&stderr));
+            found.or_else(|| if end.exit.code() == 0 { None } else { mounts.blamed_mount(ctx, &stderr) })
         };
-        if !may_run_again(ctx, payload) {
-            return Ok(());
+        let early_lesson = mounts.finder.as_ref().and_then(|finder| finder.early_lesson());
+        let Some(lesson) = early_lesson.or_else(final_lesson) else { return Ok(()) };
+
+        if ctx.settings().reruns.is_single && !ctx.captured().0.bytes.is_empty() {
+            ctx.output(OutputStream::Stderr, stop_notice::about_mounts().as_bytes());
         }
-
-        let stderr = ctx.captured().1.text();
-        if mounts.needs_close_watch(inputs, &stderr) {
-            let why =
-                "it may have deleted or renamed files through the home directory, so it runs with those calls watched";
-            return Err(self.run_again_with(ctx, MountLesson::CloseWatch, why.to_owned()));
-        }
-
-        if mounts.needs_start_at_home(&stderr) {
-            let why = "git has refused a path through the home directory, so the command starts there";
-            return Err(self.run_again_with(ctx, MountLesson::StartAtHome, why.to_owned()));
-        }
-
-        let Some(report) = report_of_taken_path(&stderr).filter(|_| end.exit.code() != 0) else { return Ok(()) };
-        let all = mounts.watcher.mounts();
-        let Some(mount) = all.iter().find(|mount| mount.is_blamed_by(report, mounts.is_watched)) else { return Ok(()) };
-        if all.iter().any(|other| other.shown == mount.shown && other.is_unmounted) {
-            return Ok(());
-        }
-
-        ctx.output(OutputStream::Stderr, mount.absence_notice().as_bytes());
-        let why = format!("{} was in its way, so it runs without that path", mount.shown.display());
-        Err(self.run_again_with(ctx, MountLesson::Absent(mount.shown.clone()), why))
-    }
-
-    fn run_again_with(&self, ctx: &TaskContext, lesson: MountLesson, why: String) -> TaskError {
+        let why = lesson.why();
         self.hindered_tasks.add(ctx, lesson);
         ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
-        TaskError::task(why)
+        Err(TaskError::task(why))
     }
 }

@@ -38,6 +38,7 @@ pub(crate) struct StreamSpill {
     mask: Option<OutputMask>,
     /// Output that follows the start of a placeholder is wrong, and nobody gets it.
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
+    pub(super) rerun_alarm: Option<super::rerun_alarm::RerunAlarm>,
 }
 
 impl StreamSpill {
@@ -47,7 +48,10 @@ impl StreamSpill {
         let mask = ctx.hidden_values().map(|values| self.mask.get_or_insert_with(|| OutputMask::new(values)));
         let masked = mask.map(|mask| if chunk.is_empty() { mask.finish() } else { mask.push(chunk) });
         let chunk = masked.as_deref().unwrap_or(chunk);
-        if !chunk.is_empty() && self.placeholders.as_ref().is_none_or(|it| it.started().is_none()) {
+        if !chunk.is_empty()
+            && self.placeholders.as_ref().is_none_or(|it| it.started().is_none())
+            && self.rerun_alarm.as_ref().is_none_or(|alarm| alarm.admits(stream, chunk))
+        {
             self.write(ctx, stream, chunk).await;
             ctx.output(stream, chunk);
         }

@@ -10,6 +10,7 @@ use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
 use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
+use super::rerun_alarm::RerunAlarm;
 use super::suspension::SuspendableCommand;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, UsageMeter, watch};
 use crate::handlers::command::diagnosis::placeholders::CommandPlaceholders;
@@ -68,6 +69,7 @@ pub(crate) async fn supervise(
     let stop_time = bounds.stop_time;
     let volume = bounds.volume.clone();
     let placeholders = bounds.placeholders.clone();
+    let rerun_alarm = bounds.rerun_alarm.clone();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -80,7 +82,9 @@ pub(crate) async fn supervise(
         None => OutputSpill::default(),
     };
     for stream in [&output.stdout, &output.stderr] {
-        stream.lock().await.placeholders.clone_from(&placeholders);
+        let mut stream = stream.lock().await;
+        stream.placeholders.clone_from(&placeholders);
+        stream.rerun_alarm.clone_from(&rerun_alarm);
     }
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
 
@@ -104,6 +108,7 @@ pub(crate) async fn supervise(
         what = watch(ctx, meter, &mut peak) => Ok(CommandEndCause::OverLimit(what)),
         why = suspensions => Ok(why),
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
+        () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
     if let Some(volume) = &volume {

@@ -63,6 +63,7 @@ pub(crate) struct UsageLimits {
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(crate) memory_kills: MemoryKills,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
+    pub(crate) rerun_alarm: Option<super::rerun_alarm::RerunAlarm>,
 }
 
 /// The limit for which a program was stopped; amounts are bytes.

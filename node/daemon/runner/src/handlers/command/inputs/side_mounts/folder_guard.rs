@@ -91,7 +91,7 @@ impl FolderGuard {
     }
 
     /// Whether the command has searched from above the folder, or has tried to remove all of it.
-    fn is_clearing_out(&mut self) -> bool {
+    pub(super) fn is_clearing_out(&mut self) -> bool {
         self.is_restored || (self.above.may_be_listed() && self.was_listed())
     }
 

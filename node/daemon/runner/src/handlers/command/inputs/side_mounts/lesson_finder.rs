@@ -1,0 +1,93 @@
+//! Finds out that a command has to run again with a close watch, or from `~/FOLDER`.
+//!
+//! In `find ~ -name '*.tmp' -delete; ls | wc -l`, the first attempt loses files that a close watch would have spared, so its
+//! count is wrong. The finder looks before each piece of output, and the user gets only the count of the second attempt.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+
+use rc_node_base::locks::locked;
+use rc_node_guess::errors::paths::{refused_by_git, reports_mount_error};
+
+use super::MountLesson;
+use super::folder_guard::FolderGuard;
+use super::watcher::MountWatcher;
+use crate::handlers::command::inputs::files::WorkDirSnapshot;
+use crate::handlers::command::supervision::rerun_alarm::RunJudge;
+
+/// While the command runs, each search for lost files is followed by a pause of so many times its duration.
+const PAUSE_FACTOR: u32 = 10;
+
+/// Judges an attempt whose calls are watched, and which may run again.
+pub(super) struct LessonFinder {
+    watcher: Arc<MountWatcher>,
+    starts_at_home: bool,
+    /// The inputs, as the node sees them.
+    files: Vec<PathBuf>,
+    next_search: Mutex<Instant>,
+    /// The lesson for which the attempt was stopped.
+    early_lesson: OnceLock<MountLesson>,
+}
+
+impl LessonFinder {
+    pub(super) fn new(watcher: Arc<MountWatcher>, starts_at_home: bool, inputs: &WorkDirSnapshot) -> Self {
+        let files = inputs.files.keys().map(|path| inputs.dirs.work.join(path)).collect();
+        Self { watcher, starts_at_home, files, next_search: Mutex::new(Instant::now()), early_lesson: OnceLock::new() }
+    }
+
+    pub(super) fn early_lesson(&self) -> Option<MountLesson> {
+        self.early_lesson.get().cloned()
+    }
+
+    /// The lesson of a command that has exited with this error output.
+    pub(super) fn final_lesson(&self, stderr: &str) -> Option<MountLesson> {
+        let has_lost_files = self.any_guard(FolderGuard::might_have_spared) && self.is_any_file_gone();
+        self.lesson(has_lost_files, stderr)
+    }
+
+    fn lesson(&self, has_lost_files: bool, stderr: &str) -> Option<MountLesson> {
+        if !self.watcher.is_close && (has_lost_files || reports_mount_error(stderr)) {
+            return Some(MountLesson::CloseWatch);
+        }
+        (!self.starts_at_home && self.has_git_refused_folder(stderr)).then_some(MountLesson::StartAtHome)
+    }
+
+    /// Asks the guards of an attempt that has no close watch.
+    fn any_guard(&self, test: fn(&mut FolderGuard) -> bool) -> bool {
+        !self.watcher.is_close && self.watcher.mounts().iter_mut().any(|mount| mount.guard.as_mut().is_some_and(test))
+    }
+
+    fn is_any_file_gone(&self) -> bool {
+        self.files.iter().any(|path| path.symlink_metadata().is_err())
+    }
+
+    /// The same, unless the searches would slow down a command with many files and much output.
+    fn is_any_file_seen_gone(&self) -> bool {
+        let began = Instant::now();
+        let mut next_search = locked(&self.next_search);
+        if began < *next_search {
+            return false;
+        }
+
+        let is_gone = self.is_any_file_gone();
+        *next_search = began + began.elapsed() * (PAUSE_FACTOR + 1);
+        is_gone
+    }
+
+    /// Whether git has refused a path through `~/FOLDER`, because the command has started at the folder's other path.
+    fn has_git_refused_folder(&self, stderr: &str) -> bool {
+        let mounts = self.watcher.mounts();
+        let folder = mounts.iter().find(|mount| mount.guard.is_some() && !mount.is_unmounted);
+        folder.is_some_and(|folder| refused_by_git(stderr).any(|path| folder.is_blamed_by(path, false)))
+    }
+}
+
+impl RunJudge for LessonFinder {
+    fn is_spoiled(&self, stderr: &str) -> bool {
+        // A folder that is only empty may be filled again, so that is judged at the end.
+        let has_lost_files = self.any_guard(FolderGuard::is_clearing_out) && self.is_any_file_seen_gone();
+        let lesson = self.lesson(has_lost_files, stderr);
+        lesson.map(|lesson| self.early_lesson.get_or_init(|| lesson)).is_some()
+    }
+}
