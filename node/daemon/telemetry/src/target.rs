@@ -71,7 +71,7 @@ pub(super) fn in_crates(filter: &str) -> String {
     // `rc_node` alone is a prefix of every crate's name.
     let ours = filter.split(',').map(str::trim).filter(|directive| directive.starts_with("rc_node::"));
     let mut directives = Vec::from_iter(ours.map(|it| it.split_at(it.find(['=', '[']).unwrap_or(it.len()))));
-    // Of two directives for one path, the later counts, so a module must follow its parent.
+    // A module must follow its parent, because the last directive for a path counts.
     directives.sort_by_key(|(module, _)| module.len());
 
     let mut all = filter.to_owned();
