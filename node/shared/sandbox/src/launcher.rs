@@ -182,6 +182,13 @@ impl Sandbox {
         self.tier == SandboxTier::Namespaces || (self.tier == SandboxTier::Filters && guards_signals())
     }
 
+    /// Whether a program's root can be a FUSE mount below an overlay, which ordinary users get since Linux 5.11.
+    pub fn can_serve_roots(&self) -> bool {
+        self.tier == SandboxTier::Namespaces
+            && kernel_version() >= [5, 11]
+            && super::may_use_device(super::FUSE_DEVICE.as_ref(), self.other_user())
+    }
+
     /// Describes this device's isolation for people.
     pub fn report(&self) -> SandboxReport {
         let advice = if self.tier < SandboxTier::Namespaces { advice(Path::new("/")) } else { None };

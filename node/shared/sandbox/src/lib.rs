@@ -265,6 +265,9 @@ pub fn can_place<'a>(path: &std::path::Path, taken: impl IntoIterator<Item = &'a
         && !taken.into_iter().any(|other| overlaps(other))
 }
 
+/// The device through which a [served](SystemRoot::served) system is mounted.
+pub const FUSE_DEVICE: &str = "/dev/fuse";
+
 /// The kind of the process that starts programs, as passed to `worker_main`.
 pub const SPAWNER_KIND: &str = "spawner";
 
@@ -461,6 +464,16 @@ pub struct SystemRoot {
     pub overlay: Option<String>,
     /// The home directory in the program's account, if it is not the task's. Java and OpenSSH ignore `HOME`.
     pub home: Option<PathBuf>,
+    /// Serves the files below the overlay, in place of `path`.
+    #[cfg(target_os = "linux")]
+    pub server: Option<std::sync::Arc<dyn RootServer>>,
+}
+
+/// Serves the files of a [`SystemRoot`] by FUSE.
+#[cfg(target_os = "linux")]
+pub trait RootServer: std::fmt::Debug + Send + Sync {
+    /// Answers the requests on an open `/dev/fuse` until its sandbox has ended. Gets a thread of its own.
+    fn serve(&self, connection: std::os::fd::OwnedFd);
 }
 
 impl SystemRoot {
@@ -473,7 +486,21 @@ impl SystemRoot {
 
     /// The read-only system in this directory.
     pub const fn new(path: PathBuf) -> Self {
-        Self { path, is_installing: false, overlay: None, home: None }
+        Self {
+            path,
+            is_installing: false,
+            overlay: None,
+            home: None,
+            #[cfg(target_os = "linux")]
+            server: None,
+        }
+    }
+
+    /// The system that a server has. It needs [an overlay](Self::with_overlay), and a sandbox that
+    /// [can serve roots](Sandbox::can_serve_roots).
+    #[cfg(target_os = "linux")]
+    pub fn served(server: std::sync::Arc<dyn RootServer>) -> Self {
+        Self { server: Some(server), ..Self::new(PathBuf::new()) }
     }
 
     /// The same as a container image. The name has only letters and digits.

@@ -29,6 +29,7 @@ mod refusals;
 mod remount;
 mod root;
 mod seccomp;
+mod served_root;
 mod server;
 mod shm;
 mod stamp;

@@ -89,8 +89,10 @@ pub(super) struct MountLinks {
 
 /// Turns this process, the first in its namespaces, into a cell. Expects the work directory of the first program to be
 /// the current directory. When the cell ends, the kernel kills all other processes in it.
-pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: MountLinks) -> ! {
-    let mut cell = SandboxCell::build(site, &first.launch, socket, mounts).unwrap_or_else(|error| first.fail(&error));
+pub(super) fn run(site: &mut LaunchSite, mut first: PreparedLaunch, socket: UnixStream, mounts: MountLinks) -> ! {
+    let root_server = first.root_server.take();
+    let built = SandboxCell::build(site, &first.launch, socket, mounts, root_server);
+    let mut cell = built.unwrap_or_else(|error| first.fail(&error));
     if first.launch.is_spared {
         // Only processes with the same restriction may see and signal each other.
         first.confine(cell.site).unwrap_or_else(|error| first.fail(&error));
@@ -133,6 +135,7 @@ impl<'a> SandboxCell<'a> {
         first: &LaunchMessage,
         socket: UnixStream,
         MountLinks { device_mounts, spawner }: MountLinks,
+        root_server: Option<UnixStream>,
     ) -> Result<Self, LaunchFailure> {
         die_with_parent()
             .and_then(|()| root::map_user(site.user, first.is_installing))
@@ -152,7 +155,7 @@ impl<'a> SandboxCell<'a> {
 
         // SAFETY: a plain integer; this process has one thread.
         check(unsafe { libc::unshare(libc::CLONE_NEWNS | ipc) }).map_err(at(LaunchStep::Root))?;
-        let built = root::build(site, first)?;
+        let built = root::build(site, first, root_server)?;
         let mut shm = ShmMount::default();
         shm.prepare(first).map_err(at(LaunchStep::Root))?;
         site.own_tmp = !built.tmp_dirs.is_empty();

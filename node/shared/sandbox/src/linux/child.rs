@@ -65,6 +65,8 @@ pub(super) struct PreparedLaunch {
     pub(super) sockets: Option<OwnedFd>,
     /// Leads to the broker of a program without namespaces, or to the node that answers its held calls.
     pub(super) broker: Option<UnixStream>,
+    /// Leads to the node that serves the program's root.
+    pub(super) root_server: Option<UnixStream>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
     candidates: Vec<CString>,
@@ -83,7 +85,8 @@ impl PreparedLaunch {
         let work = Some(next()?);
         let stdin = (launch.stdin || launch.terminal.is_some()).then(&mut next).transpose()?;
         let sockets = launch.sockets.then(&mut next).transpose()?;
-        let broker = launch.held.any().then(next).transpose()?.map(UnixStream::from);
+        let broker = launch.held.any().then(&mut next).transpose()?.map(UnixStream::from);
+        let root_server = launch.is_served.then(next).transpose()?.map(UnixStream::from);
         let argv = StringList::new(&launch.argv)?;
         let env = StringList::new(&launch.env)?;
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
@@ -98,6 +101,7 @@ impl PreparedLaunch {
             stdin,
             sockets,
             broker,
+            root_server,
             groups: files.collect(),
             candidates,
             argv,

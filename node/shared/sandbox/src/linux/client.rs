@@ -26,6 +26,7 @@ use super::super::{
 use super::held_calls::{self, HeldKinds};
 use super::pipes::ProgramPipes;
 use super::pool::{CellHandle, CellPool};
+use super::served_root;
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
     receive, send,
@@ -141,8 +142,10 @@ impl SpawnerClient {
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
         let bytes = |path: &PathBuf| OsBytes::from(path.as_os_str().as_bytes());
         let mounts = mounts.iter().map(|(source, target)| (bytes(source), bytes(target))).collect();
+        let root_server = system.as_ref().and_then(|system| system.server.clone());
 
         let launch = LaunchMessage {
+            is_served: root_server.is_some(),
             terminal,
             sockets,
             listeners,
@@ -178,6 +181,11 @@ impl SpawnerClient {
             theirs.extend(their_source.map(OwnedFd::from));
             let (calls, their_calls) = launch.held.any().then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_calls.map(OwnedFd::from));
+            if let Some(server) = &root_server {
+                let (cell, their_root) = UnixStream::pair().map_err(failed)?;
+                served_root::serve(cell, Arc::clone(server)).map_err(failed)?;
+                theirs.push(their_root.into());
+            }
 
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
             files.insert(3, work.as_fd());
@@ -203,7 +211,9 @@ impl SpawnerClient {
                 held_calls::serve(calls, detours.clone(), watcher.clone()).map_err(failed)?;
             }
 
-            match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
+            // The files of a served root may come from a device that is offline. The server ends such a wait.
+            let start_time_max = if launch.is_served { Duration::MAX } else { START_TIME_MAX };
+            match tokio::time::timeout(start_time_max, started(&mut exec_pipe)).await {
                 Err(_) => return Err(failed(io::Error::from(io::ErrorKind::TimedOut))),
                 Ok(Err(error)) => return Err(failed(error)),
                 Ok(Ok(None)) => {}
@@ -307,6 +317,7 @@ fn launch_message(
         hosts: Vec::new(),
         joins: false,
         held: HeldKinds::default(),
+        is_served: false,
         is_spared: false,
         writes_proc: false,
         is_nested: false,

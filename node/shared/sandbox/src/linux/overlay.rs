@@ -28,7 +28,7 @@ pub(super) fn mount_image(system: &OpenSystem, changes: &Path) -> io::Result<()>
 }
 
 /// Removes all but directories from a path and from those above it. Returns the staged path.
-fn clear_way(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+pub(super) fn clear_way(path: impl AsRef<Path>) -> io::Result<PathBuf> {
     for step in Vec::from_iter(path.as_ref().ancestors().map(staged_path)).iter().rev() {
         if step.symlink_metadata().is_ok_and(|about| !about.is_dir()) {
             fs::remove_file(step)?;

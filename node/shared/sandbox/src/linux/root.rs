@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -20,6 +21,7 @@ use super::overlay;
 use super::own_system::{self, OpenSystem};
 use super::places;
 use super::remount::remount;
+use super::served_root::mount_served;
 use super::shm::SHM_DIR;
 use super::stamp::{PathStamp, await_later_time};
 use super::view::{self, VisiblePath, is_system};
@@ -54,13 +56,23 @@ pub(super) fn map_user(user: TaskUser, is_installing: bool) -> io::Result<()> {
 }
 
 /// Builds the file system and makes it the root. Expects the work directory to be the current directory.
-pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRoot, LaunchFailure> {
+pub(super) fn build(
+    site: &LaunchSite,
+    launch: &LaunchMessage,
+    root_server: Option<UnixStream>,
+) -> Result<BuiltRoot, LaunchFailure> {
     // If paths below /tmp are granted, /tmp must be a directory of its own, or they would be mounted in the work
     // directory.
     let own_tmp = launch.overlay.is_none()
         && mount_points(launch).any(|seen| seen.starts_with("/tmp"))
         && granted(launch).all(|(_, seen)| !Path::new("/tmp").starts_with(seen));
-    let assembled = match (open_sources(launch).map_err(at(LaunchStep::Root))?, &launch.overlay) {
+    let mut sources = open_sources(launch).map_err(at(LaunchStep::Root))?;
+    if let Some(node) = root_server {
+        let served = mount_served(STAGING.as_ref(), &node).and_then(|()| OpenSystem::open(STAGING.as_ref()));
+        sources.1 = Some(served.map_err(at(LaunchStep::Fuse))?);
+    }
+
+    let assembled = match (sources, &launch.overlay) {
         ((granted, Some(image)), Some(name)) => {
             overlay::mount_image(&image, &Path::new(SystemRoot::OVERLAYS).join(name))
                 .map_err(at(LaunchStep::Overlay))?;
@@ -120,7 +132,8 @@ fn open_sources(launch: &LaunchMessage) -> io::Result<(OpenGrants, Option<OpenSy
     // An unmount on the device still reaches the disks that the cell is about to drop.
     set_propagation(Path::new("/"), libc::MS_SLAVE)?;
     let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
-    let system = launch.system.as_ref().map(|path| OpenSystem::open(path_of(path))).transpose()?;
+    let system = if launch.is_served { None } else { launch.system.as_ref() };
+    let system = system.map(|path| OpenSystem::open(path_of(path))).transpose()?;
     Ok((granted(launch).map(open).collect::<Result<_, _>>()?, system))
 }
 
@@ -137,6 +150,9 @@ fn mount_work(launch: &LaunchMessage) -> io::Result<()> {
 /// Completes the file system of an image.
 fn furnish_image(site: &LaunchSite, launch: &LaunchMessage, granted: OpenGrants) -> io::Result<()> {
     overlay::make_room(granted.iter().map(|(seen, _)| seen))?;
+    if launch.is_served {
+        make_dir(&overlay::clear_way("/var/tmp")?)?;
+    }
     mount_work(launch)?;
     mount_memory(&staged(launch.mount_point()).join(SystemRoot::OVERLAYS))?;
     let generated = staged("/dev/.etc");

@@ -84,6 +84,8 @@ pub(super) struct LaunchMessage {
     pub(super) hosts: Vec<(String, std::net::Ipv4Addr)>,
     /// If there are any, the program sends the listener for these calls on the next attached file.
     pub(super) held: super::held_calls::HeldKinds,
+    /// The cell sends the connection of a [served root](super::served_root) on the next attached file.
+    pub(super) is_served: bool,
     /// It is sent to the cell of a spared program, with a socket for reports.
     pub(super) joins: bool,
     /// Its end is reported without killing the other processes; the node ends them.
@@ -282,10 +284,11 @@ pub(super) enum LaunchStep {
     Network,
     Overlay,
     Place,
+    Fuse,
 }
 
 impl LaunchStep {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Clone,
         Self::Identity,
         Self::ControlGroup,
@@ -301,6 +304,7 @@ impl LaunchStep {
         Self::Network,
         Self::Overlay,
         Self::Place,
+        Self::Fuse,
     ];
 
     pub(super) fn of(number: u32) -> Option<Self> {
@@ -323,8 +327,9 @@ impl LaunchStep {
             Self::Execute => "run the program",
             Self::Terminal => "open a pseudo-terminal",
             Self::Network => "give it a network of its own",
-            Self::Overlay => "mount an overlay for the image on the file system of its work directory",
+            Self::Overlay => "mount an overlay for its system on the file system of its work directory",
             Self::Place => "put a file or a directory at the absolute path that the command names",
+            Self::Fuse => "mount the files of --with local by FUSE",
         }
     }
 }
