@@ -31,6 +31,10 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("tunnel_frames", rc_node_serve::fuzz_frames),
     ("checkpoint_stream", rc_node_checkpoint::fuzz_decode),
     ("volume_stream", rc_node_volumes::fuzz_decode),
+    #[cfg(target_os = "linux")]
+    ("view_stream", rc_node_view::fuzz_decode),
+    #[cfg(target_os = "linux")]
+    ("needed_libraries", rc_node_view::fuzz_libraries),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("folder_record", rc_node_tree::kept::fuzz_record),
     ("undo_journal", rc_node_undo::fuzz_journal),

@@ -14,7 +14,7 @@ const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli client config device driver engine guess handler mcp model notify p2p pages
                 runner sandbox scheduler serve server software store streams table telemetry terminal tree undo
-                volumes workdirs
+                view volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store streams tree
@@ -26,7 +26,7 @@ const ALLOWED: &str = "
     doctor:     base device model scheduler
     driver:     base device guess handler model p2p runner sandbox scheduler store streams telemetry
     engine:     base checkpoint config device driver guess handler model notify p2p packages runner sandbox
-                scheduler secrets serve software store streams telemetry terminal tree volumes workdirs
+                scheduler secrets serve software store streams telemetry terminal tree view volumes workdirs
     guess:      base
     handler:    base model scheduler store
     manual:
@@ -38,7 +38,7 @@ const ALLOWED: &str = "
     packages:   base
     pages:      manual
     runner:     base checkpoint device guess handler model monty packages sandbox scheduler secrets serve software
-                store streams terminal tree volumes wasmi workdirs
+                store streams terminal tree view volumes wasmi workdirs
     sandbox:    base
     secrets:    base device p2p scheduler
     serve:      base handler model p2p sandbox scheduler streams
@@ -53,6 +53,7 @@ const ALLOWED: &str = "
     terminal:   base sandbox scheduler streams
     tree:       base scheduler store
     undo:       base
+    view:       base model sandbox scheduler streams
     volumes:    base checkpoint model sandbox scheduler store streams
     workdirs:   base model sandbox scheduler streams undo
     p2p:        membership

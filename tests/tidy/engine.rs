@@ -8,7 +8,7 @@ const ENGINE: &str = "node/daemon/engine/src/";
 /// All modules of the engine, the lowest first. A module may use only those before it.
 const ORDER: &str = "
     aliases handle operations
-    start_error work_dirs stats examine forecast volumes software secrets downloads permissions submit
+    start_error work_dirs stats examine forecast volumes software views secrets downloads permissions submit
     jobs stores schedules services membership checkpoints devices health notifications
     released node
 ";

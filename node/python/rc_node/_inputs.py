@@ -58,7 +58,7 @@ def name_of(source: str | os.PathLike[str]) -> str:
 
 def is_local(entry: str) -> bool:
     """Whether only this device can read an entry of ``software``."""
-    return re.match(r"@|local:|image:([./~]|(docker|oci)-archive:|.*\.(tar|tar\.gz|tgz)$)", entry) is not None
+    return re.match(r"@|local(:|$)|image:([./~]|(docker|oci)-archive:|.*\.(tar|tar\.gz|tgz)$)", entry) is not None
 
 
 def with_files(software: list[str], options: StoreOptions) -> list[str]:

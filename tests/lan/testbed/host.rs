@@ -44,6 +44,9 @@ mount -c --rbind layer/usr /usr
 mount -c --bind home /home
 mount -c --bind tmp /tmp
 mount -c --bind var-tmp /var/tmp
+# udev gives the device this mode.
+mknod -m 666 layer/fuse c 10 229
+[ ! -e /dev/fuse ] || mount -c --bind layer/fuse /dev/fuse
 mount -t tmpfs tmpfs /root
 mount -t tmpfs tmpfs /dev/shm
 mkdir -p "$shared"

@@ -6,6 +6,7 @@
 mod here_summary;
 mod inline;
 mod last_visit;
+pub mod local_view;
 mod preview;
 mod stager;
 

@@ -20,6 +20,7 @@ use super::args::{
 };
 use super::error::CliError;
 use super::launcher::{NodeLauncher, no_runtime};
+use super::prepare::local_view::{TerminalUse, ViewAttendance};
 use super::session::NodePaths;
 use clap::{Parser, Subcommand};
 use data::{blob, rm, secret, software, task, undo, volume};
@@ -299,6 +300,7 @@ pub(super) fn dispatch(
     let paths = NodePaths::of(&global, launcher);
     let paths = paths.map(|paths| paths.with_software(flag_expansion::SOFTWARE));
     verb.iter().zip(&paths).try_for_each(|(verb, paths)| with_sudo::check(verb, paths))?;
+    let _attendance = ViewAttendance::begin(verb.as_ref().map_or(TerminalUse::None, flag_expansion::terminal_use));
     let mut permissions = &[][..];
     if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
         let expanded = flag_expansion::expand_flags(verb, paths.as_ref().ok(), false);

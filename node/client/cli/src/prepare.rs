@@ -2,6 +2,7 @@
 //! before it is submitted.
 
 pub(crate) mod kept_folder;
+pub(crate) mod local_view;
 mod named_programs;
 pub(crate) mod private_variables;
 pub(crate) mod programs;

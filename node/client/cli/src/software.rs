@@ -9,6 +9,7 @@ pub(super) use progress::{SoftwareProgress, preparing, resolving, shown_entries,
 use crate::args::CommandFlags;
 use crate::client::{ApiClient, ApiResponse};
 use crate::error::{CliError, ExitKind, SOFTWARE_HELP};
+use crate::prepare::local_view;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::text::mentions;
@@ -16,6 +17,7 @@ use rc_node_client::describe::input::is_below;
 use rc_node_client::describe::input_name;
 use rc_node_client::describe::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
 use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
+use rc_node_model::command::local_view::{LOCAL_SOFTWARE, ViewRef};
 use rc_node_model::command::software_request::{ADDED_MARK, AdditionNeed, InvalidSoftware, SoftwareRequest};
 use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
@@ -63,7 +65,7 @@ fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String], paths: &NodePaths) -> Result<Vec<String>, CliError> {
-    normalised(with_files(values, Some(paths), listed)?)
+    normalised(with_files(values, Some(paths), |value| listed(value, Some(paths)))?)
 }
 
 /// A value of `--with` that only this device can read.
@@ -72,6 +74,8 @@ pub(super) enum OwnValue<'a> {
     File(&'a str),
     Program(&'a str),
     ImageArchive(&'a str),
+    /// All software of this shell.
+    Shell,
 }
 
 impl<'a> OwnValue<'a> {
@@ -81,14 +85,16 @@ impl<'a> OwnValue<'a> {
             .map(Self::File)
             .or_else(|| value.trim().strip_prefix(LOCAL).map(Self::Program))
             .or_else(|| archive_path(value).map(Self::ImageArchive))
+            .or_else(|| (value.trim() == LOCAL_SOFTWARE).then_some(Self::Shell))
     }
 }
 
-pub(super) fn listed(value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware> {
+pub(super) fn listed(value: OwnValue<'_>, paths: Option<&NodePaths>) -> Result<ListedSoftware, InvalidSoftware> {
     match value {
         OwnValue::File(file) => ListedSoftware::of_file(&in_home(file)),
         OwnValue::ImageArchive(file) => ListedSoftware::of_image_archive(&in_home(file)),
         OwnValue::Program(name) => ListedSoftware::of_local_program(&in_home(name.trim()).to_string_lossy()),
+        OwnValue::Shell => local_view::listed(paths, Vec::new()),
     }
 }
 
@@ -117,8 +123,13 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, paths: Option<&NodePaths
         flags.with.extend(entries(listed, paths)?);
         dirs.insert(String::new());
     }
-    let read =
-        |value: OwnValue<'_>| listed(value).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)));
+    let read = |value: OwnValue<'_>| match value {
+        OwnValue::Shell => {
+            let data = flags.data.iter().filter_map(|text| Some(input_name(text, "--data").ok()?.0));
+            local_view::listed(paths, data.collect())
+        }
+        _ => listed(value, paths).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned))),
+    };
     flags.with = normalised(with_files(&flags.with, paths, read)?)?;
 
     if !dirs.is_empty() {
@@ -179,7 +190,7 @@ pub(super) async fn resolve(
     with: &[String],
     needs_gpu: bool,
 ) -> Result<Option<SoftwareView>, CliError> {
-    if with.is_empty() {
+    if with.is_empty() || ViewRef::among(with).is_some() {
         return Ok(None);
     }
     let with = Vec::from_iter(with.iter().filter(|entry| !entry.starts_with(ADDED_MARK)).cloned());
@@ -223,5 +234,5 @@ pub(super) fn commands_in(request: &[u8]) -> Vec<Value> {
 pub(super) fn named_in(request: &[u8]) -> Vec<Vec<String>> {
     let commands = commands_in(if mentions(request, b"\"with\"") { request } else { b"" }).into_iter();
     let named = commands.flat_map(|mut payload| serde_json::from_value::<SoftwareRequest>(payload["with"].take()));
-    named.map(|software| software.entries()).collect()
+    named.filter(|software| software.view().is_none()).map(|software| software.entries()).collect()
 }

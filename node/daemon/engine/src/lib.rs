@@ -34,5 +34,6 @@ mod start_error;
 pub mod stats;
 pub mod stores;
 pub mod submit;
+mod views;
 pub mod volumes;
 mod work_dirs;

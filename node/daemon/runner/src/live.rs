@@ -233,6 +233,12 @@ impl TaskSink for LiveWriter {
         book.update_state(key, change, true);
     }
 
+    fn waits(&self, text: &str) {
+        let mut book = locked(&self.live.0.book);
+        let key = book.name(self.key);
+        book.update_state(key, |state| text.clone_into(&mut state.text), true);
+    }
+
     fn output(&self, stream: OutputStream, chunk: &[u8]) {
         let mut book = locked(&self.live.0.book);
         let key = book.name(self.key);

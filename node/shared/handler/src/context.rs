@@ -37,6 +37,9 @@ pub struct TaskInfo {
 pub trait TaskSink: Send + Sync {
     /// The handler reports its progress.
     fn progress(&self, percent: u8, text: &str);
+    /// The attempt waits for the reason in `text`. An empty text ends that.
+    #[doc(hidden)]
+    fn waits(&self, _text: &str) {}
     /// The task wrote something.
     fn output(&self, stream: OutputStream, chunk: &[u8]);
     /// Resources used so far, as last measured.
@@ -338,6 +341,15 @@ impl TaskContext {
     pub fn progress(&self, percent: u8, text: &str) {
         if let Some(sink) = &self.shared.sink {
             sink.progress(percent.min(100), text);
+        }
+    }
+
+    /// Suspends the attempt and shows the reason, or with `None` lets it go on.
+    #[doc(hidden)]
+    pub fn set_wait(&self, reason: Option<&str>) {
+        self.suspension().hold(reason.is_some());
+        if let Some(sink) = &self.shared.sink {
+            sink.waits(reason.unwrap_or_default());
         }
     }
 

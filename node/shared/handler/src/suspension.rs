@@ -15,6 +15,22 @@ struct SuspensionWish {
     /// The length of all earlier ones.
     earlier: Duration,
     terms: SuspensionTerms,
+    /// The scheduler wants the current one.
+    is_asked: bool,
+    /// The handler wants it, because the attempt waits for another device.
+    is_held: bool,
+    was_held: bool,
+}
+
+impl SuspensionWish {
+    /// Stops or starts the clock after a change of the reasons.
+    fn update_clock(&mut self) {
+        if self.is_asked || self.is_held {
+            self.since.get_or_insert_with(Instant::now);
+        } else if let Some(since) = self.since.take() {
+            self.earlier += since.elapsed();
+        }
+    }
 }
 
 /// The scheduler's conditions for a suspension.
@@ -37,14 +53,26 @@ pub struct SuspensionState {
 impl SuspensionState {
     /// Asks the handler to suspend the attempt or to let it go on. Returns `false` if it cannot.
     pub fn ask(&self, suspended: bool) -> bool {
-        self.wanted.send_modify(|times| {
-            if suspended {
-                times.since.get_or_insert_with(Instant::now);
-            } else if let Some(since) = times.since.take() {
-                times.earlier += since.elapsed();
-            }
+        self.wanted.send_modify(|wish| {
+            wish.is_asked = suspended;
+            wish.update_clock();
         });
         self.able.load(Ordering::Acquire)
+    }
+
+    /// Suspends the attempt while it waits for another device, or ends that. The scheduler does not learn of it.
+    pub fn hold(&self, is_held: bool) {
+        self.wanted.send_if_modified(|wish| {
+            let has_changed = std::mem::replace(&mut wish.is_held, is_held) != is_held;
+            wish.was_held |= is_held;
+            wish.update_clock();
+            has_changed
+        });
+    }
+
+    /// Whether the attempt has been [held](Self::hold).
+    pub fn was_held(&self) -> bool {
+        self.wanted.borrow().was_held
     }
 
     /// Sets the conditions of the next or the current suspension.
@@ -54,7 +82,8 @@ impl SuspensionState {
 
     /// The conditions of the current or the latest suspension.
     pub fn terms(&self) -> SuspensionTerms {
-        self.wanted.borrow().terms
+        let wish = self.wanted.borrow();
+        SuspensionTerms { is_disturbed: wish.terms.is_disturbed || wish.was_held, ..wish.terms }
     }
 
     /// Whether the attempt is to be suspended now.

@@ -77,6 +77,10 @@ pub const IMAGE_SERVICES_CAPABILITY: &str = "image_services";
 /// The capability of a device that puts data, a secret or a granted directory at an absolute path.
 pub const PLACES_CAPABILITY: &str = "places";
 
+/// The capability of a device that knows `--with local`. To run such a command, it also needs the
+/// [permission of the architecture](crate::command::local_view::view_permission).
+pub const LOCAL_VIEW_CAPABILITY: &str = "local_view";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -105,7 +109,7 @@ struct Capability {
 /// A new field needs a new row: the rows of a released version never change.
 const CAPABILITIES: &[Capability] = {
     use CapabilityGuard::{Field, Rule, Unguarded};
-    use NodeRelease::{V0_2, V0_3, V0_4, V0_5, V0_6};
+    use NodeRelease::{V0_2, V0_3, V0_4, V0_5, V0_6, V0_7};
     use SupportedSystems::{All, Unix};
     macro_rules! table {
         ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
@@ -143,6 +147,7 @@ const CAPABILITIES: &[Capability] = {
         V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
         V0_6 Unix Rule(PLACES_CAPABILITY)          => ;
         V0_6 All  Rule(SUSPENSION_CAPABILITY)      => ;
+        V0_7 All  Rule(LOCAL_VIEW_CAPABILITY)      => ;
     }
 };
 
@@ -234,9 +239,10 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     }
     if task_type == CommandPayload::TASK_TYPE
         && mentions(payload, b"\"with\"")
-        && SoftwareRequest::of_payload(payload).is_ok_and(|software| !software.further().is_empty())
+        && let Ok(software) = SoftwareRequest::of_payload(payload)
     {
-        required.push(PACKAGES_CAPABILITY);
+        required.extend((!software.further().is_empty()).then_some(PACKAGES_CAPABILITY));
+        required.extend(software.view().and(Some(LOCAL_VIEW_CAPABILITY)));
     }
     if required.contains(&VOLUME_CAPABILITY)
         && VolumeUse::of(&CommandPayload::decode(payload)).is_some_and(|it| it.has_parts())

@@ -2,6 +2,7 @@
 
 pub mod data_entry;
 pub mod inline_files;
+pub mod local_view;
 pub mod payload;
 pub mod result;
 pub mod secrets;

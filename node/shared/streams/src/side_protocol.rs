@@ -68,10 +68,12 @@ pub enum StreamKind {
     MemberForward = 32,
     /// Asks for the newest jobs.
     Jobs = 33,
+    /// Asks for the files of `--with local`.
+    Views = 34,
 }
 
 impl StreamKind {
-    const ALL: [Self; 25] = [
+    const ALL: [Self; 26] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -97,6 +99,7 @@ impl StreamKind {
         Self::BlobReaders,
         Self::MemberForward,
         Self::Jobs,
+        Self::Views,
     ];
 
     /// The byte on the wire.
@@ -283,7 +286,7 @@ mod tests {
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
              19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs, \
-             28 ProgramList, 29 BlobReaders, 32 MemberForward, 33 Jobs"
+             28 ProgramList, 29 BlobReaders, 32 MemberForward, 33 Jobs, 34 Views"
         );
     }
 

@@ -82,7 +82,7 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str, paths: Option
                 let read = |value: OwnValue<'_>| match value {
                     OwnValue::File(name) => ListedSoftware::of_file(&directory_of(file).join(name)),
                     OwnValue::ImageArchive(name) => ListedSoftware::of_image_archive(&directory_of(file).join(name)),
-                    program => crate::software::listed(program),
+                    program => crate::software::listed(program, paths),
                 };
                 let all = crate::software::with_files(&entries, paths, read)?;
                 *value = DocumentNode::at(value.place, json!(all));

@@ -18,6 +18,7 @@ use rc_node_base::text::mentions;
 use rc_node_client::ClientPolicy;
 use rc_node_client::describe::software_lists::{ListedSoftware, find_program, is_whole_package};
 use rc_node_model::api::ResultView;
+use rc_node_model::command::local_view::ViewRef;
 use rc_node_model::command::software_request::{ADDED_MARK, AdditionNeed, SoftwareRequest};
 use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
 use rc_node_packages::further_packages::LOCAL;
@@ -160,6 +161,9 @@ impl<'a> ProgramSupply<'a> {
 
     /// Completes the expanded flags of the command with these words.
     pub(crate) async fn for_flags(&self, argv: &[String], flags: &mut CommandFlags) {
+        if ViewRef::among(&flags.with).is_some() {
+            return;
+        }
         let programs = NamedPrograms::of(argv, &flags.env);
         self.supply(&programs, flags, false).await;
         programs.mention_environment(&flags.with);
@@ -176,7 +180,7 @@ impl<'a> ProgramSupply<'a> {
     ) -> bool {
         let programs = NamedPrograms::of(argv, &flags.env);
         let Ok(software) = SoftwareRequest::parse(&flags.with) else { return false };
-        if self.is_fixed || programs.has_own_path || software.has_image() {
+        if self.is_fixed || programs.has_own_path || software.has_image() || software.view().is_some() {
             return false;
         }
 

@@ -23,6 +23,8 @@ pub(crate) struct NodeSubsystems {
     pub(crate) blobs: BlobRepository,
     pub(crate) checkpoints: CheckpointRepository,
     pub(crate) volumes: rc_node_volumes::VolumeRegistry,
+    #[cfg(target_os = "linux")]
+    pub(crate) views: rc_node_view::ViewHub,
     pub(crate) downloads: UrlDownloader,
     pub(crate) software: Arc<SoftwareProvisioner>,
     pub(crate) secrets: Arc<crate::secrets::SecretDistributor>,

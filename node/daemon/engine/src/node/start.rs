@@ -238,6 +238,8 @@ async fn start_subsystems(
     Ok(NodeSubsystems {
         checkpoints: device.hubs.checkpoints.get_or_init(|| checkpoints).clone(),
         volumes: device.hubs.volumes.get_or_init(|| volumes).clone(),
+        #[cfg(target_os = "linux")]
+        views: device.hubs.views.get_or_init(|| view_hub(config, device, (id, Arc::clone(&shared)))).clone(),
         software,
         secrets: SecretDistributor::new(Arc::clone(&device.monitor.secrets), Arc::clone(&shared)),
         stores: StoreExchange::new(id, blobs.clone(), device.hubs.kept.clone(), Arc::clone(&shared)),
@@ -270,6 +272,21 @@ async fn start_subsystems(
         checkup: Checkup::new(client.clone(), listening, given),
         name: device.name.clone(),
         permissions: Arc::clone(&device.permissions),
+    })
+}
+
+#[cfg(target_os = "linux")]
+fn view_hub(
+    config: &NodeConfig,
+    device: &LocalDevice,
+    (me, network): (DeviceId, Arc<dyn PeerNetwork>),
+) -> rc_node_view::ViewHub {
+    rc_node_view::ViewHub::new(rc_node_view::ViewSettings {
+        me,
+        network,
+        data_dir: config.data_dir.clone(),
+        content_bytes_max: config.packages.bytes_max,
+        own_paths: Arc::clone(&device.hubs.own_paths),
     })
 }
 

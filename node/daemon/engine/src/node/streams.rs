@@ -14,6 +14,8 @@ use std::io::Cursor;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
+#[cfg(target_os = "linux")]
+use {crate::operations::ClusterOperations, crate::views::cluster::NodeCluster, std::sync::Arc};
 
 /// Time for the first byte to arrive.
 const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
@@ -25,6 +27,12 @@ pub(crate) async fn serve(
     subsystems: NodeSubsystems,
     node: NodeHandle,
 ) {
+    // The hub must not keep the node's subsystems alive, so its way to the node lasts as long as the network.
+    #[cfg(target_os = "linux")]
+    let cluster: Arc<dyn rc_node_view::ViewCluster> = Arc::new(NodeCluster(ClusterOperations::new(node.clone())));
+    #[cfg(target_os = "linux")]
+    subsystems.views.set_cluster(Arc::downgrade(&cluster));
+
     while let Some((peer, stream)) = incoming.next().await {
         boxed::spawn(hand_over(peer, stream, client.clone(), subsystems.clone(), node.clone()));
     }
@@ -77,6 +85,10 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             if node.may_connect(device).await {
                 subsystems.forwarder.serve(device, origin, Box::new(stream)).await;
             }
+        }
+        Some(StreamKind::Views) => {
+            #[cfg(target_os = "linux")]
+            subsystems.views.serve_in_background(device, Box::new(stream));
         }
         Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,
         Some(StreamKind::Clock) => rc_node_streams::clock::serve(Box::new(stream)).await,

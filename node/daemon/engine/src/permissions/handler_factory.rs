@@ -7,6 +7,7 @@ use super::{command, disk_notes, hardware, own_files};
 use crate::downloads::DownloadPermit;
 use crate::software::LocalEnvironments;
 use crate::start_error::NodeError;
+use rc_node_base::locks::locked;
 use rc_node_checkpoint::CheckpointRepository;
 use rc_node_config::NodeConfig;
 use rc_node_device::name::DeviceName;
@@ -18,6 +19,7 @@ use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, WarmPool};
 use rc_node_runner::programs::ProgramSurvey;
 use rc_node_runner::warm_state::WarmState;
+use rc_node_sandbox::own_paths::OwnPaths;
 use rc_node_sandbox::{Sandbox, SandboxReport, SandboxTier, work_roots};
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
@@ -28,7 +30,7 @@ use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{Capacity, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio_util::task::AbortOnDropHandle;
 
 /// The state that handlers share with the rest of the node.
@@ -46,6 +48,11 @@ pub(crate) struct HandlerHubs {
     pub(crate) checkpoints: Arc<OnceLock<CheckpointRepository>>,
     /// The same.
     pub(crate) volumes: Arc<OnceLock<VolumeRegistry>>,
+    /// The same.
+    #[cfg(target_os = "linux")]
+    pub(crate) views: Arc<OnceLock<rc_node_view::ViewHub>>,
+    /// The node's own files, as the current settings have them.
+    pub(crate) own_paths: Arc<Mutex<Arc<OwnPaths>>>,
 }
 
 /// The parts of handlers that do not depend on permissions.
@@ -141,6 +148,7 @@ impl HandlerFactory {
 
         self.disk_watch = disk_notes::follow(config.data_dir.clone(), command::grants(&config).paths);
         let own_paths = Arc::new(own_files::find(&config, self.private.clone()));
+        *locked(&self.parts.hubs.own_paths) = Arc::clone(&own_paths);
         let mut offer = GrantedOffer::default();
         let mut handler = None;
         let mut scripts = Vec::new();
@@ -160,7 +168,11 @@ impl HandlerFactory {
             handler = Some(environments.iter().cloned().fold(granted, CommandHandler::with_environments));
         }
 
-        let types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
+        let mut types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
+        #[cfg(target_os = "linux")]
+        if config.allow.contains("command") && self.working_sandbox().is_some_and(Sandbox::can_serve_roots) {
+            types.permissions.insert(rc_node_model::command::local_view::view_permission(std::env::consts::ARCH));
+        }
         let runs_programs = config.allow.contains("command") || !config.scripts.is_empty();
         let download_permit = download_permit(&types, tier.filter(|_| runs_programs), &self.alone);
         if tier == Some(SandboxTier::Namespaces) {
@@ -215,6 +227,8 @@ impl HandlerFactory {
             .with_checkpoints(hubs.checkpoints)
             .with_tunnels(hubs.tunnels)
             .with_volumes(hubs.volumes);
+        #[cfg(target_os = "linux")]
+        let handler = handler.with_views(hubs.views);
         handler.with_kept_dirs(hubs.kept).with_replicas(hubs.replicas).with_warm_pool(Arc::clone(&self.pool))
     }
 

@@ -21,6 +21,7 @@ const SECRETS: &[&str] = &[
     "blobs",
     "checkpoints",
     "map-jobs",
+    "views",
     "volumes",
     "volumes/files",
     "work",

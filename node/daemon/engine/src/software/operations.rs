@@ -82,7 +82,7 @@ impl ResolveError {
 }
 
 /// The tasks of a batch with the key `K` have the keys `K/0`, `K/1`, …
-pub(super) fn stem(key: &str) -> &str {
+pub(crate) fn stem(key: &str) -> &str {
     key.rsplit_once('/').filter(|(_, place)| place.parse::<u32>().is_ok()).map_or(key, |(stem, _)| stem)
 }
 
@@ -176,7 +176,7 @@ pub(super) async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String
 }
 
 /// The spec of the task with this key, if the cluster has one.
-pub(super) async fn stored_spec(node: &NodeHandle, key: &str) -> Option<TaskSpec> {
+pub(crate) async fn stored_spec(node: &NodeHandle, key: &str) -> Option<TaskSpec> {
     let (matches, _) = node.aliases().search(&AliasQuery { text: key.to_owned(), of_batch: false }).await;
     for task in BTreeSet::from_iter(matches.iter().map(|found| found.task)) {
         let spec = node.task(task).await.ok().and_then(|report| report.spec);

@@ -9,6 +9,7 @@ use crate::operations::known_devices::KnownDevices;
 use crate::operations::registered;
 use crate::secrets::operations::require_secrets;
 use crate::software::operations::{ChosenLocks, require_software};
+use crate::views::check_views;
 use crate::volumes::VolumeOperations;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest};
@@ -60,6 +61,7 @@ pub(crate) async fn convert_part<N: NodeApi>(
     VolumeOperations::new(cluster).check_volumes(&tasks, at).await?;
     check_connections(cluster, &tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
+    check_views(cluster, &mut tasks, at).await?;
     add_programs_version(cluster, &mut tasks);
     // Secrets come last, because an approval covers all that the steps above have added.
     require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await?;

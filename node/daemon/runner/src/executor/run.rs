@@ -331,6 +331,12 @@ impl TaskSink for AttemptSink {
         self.offer(|task, epoch| ExecutorEvent::Progress { task, epoch, percent, text });
     }
 
+    fn waits(&self, text: &str) {
+        if let Some(listener) = &self.listener.0 {
+            listener.waits(&text[..text.floor_char_boundary(PROGRESS_TEXT_BYTES_MAX)]);
+        }
+    }
+
     fn output(&self, stream: OutputStream, chunk: &[u8]) {
         if let Some(listener) = &self.listener.0 {
             listener.output(stream, chunk);

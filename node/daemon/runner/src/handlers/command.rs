@@ -106,6 +106,8 @@ pub struct CommandHandler {
     spare_dirs: confinement::spare_dirs::SpareDirs,
     #[cfg(target_os = "linux")]
     hindered_tasks: Arc<inputs::side_mounts::HinderedTasks>,
+    #[cfg(target_os = "linux")]
+    views: inputs::local_view::ViewSlot,
     grants: CommandGrants,
     /// The data directory with the notes of the device's disks.
     disk_notes: Option<PathBuf>,
@@ -153,6 +155,8 @@ impl CommandHandler {
             spare_dirs: confinement::spare_dirs::SpareDirs::default(),
             #[cfg(target_os = "linux")]
             hindered_tasks: Arc::default(),
+            #[cfg(target_os = "linux")]
+            views: Arc::default(),
             grants,
             disk_notes: None,
             hardware,
@@ -302,7 +306,8 @@ impl TaskHandler for CommandHandler {
         }
         let placed_secrets = self.add_secrets(&ctx, &mut payload)?;
         if !payload.software.has_image() {
-            confinement::software::choose_shell(&mut payload.argv, &self.path);
+            let path = payload.software.view().is_none().then_some(&*self.path);
+            confinement::software::choose_shell(&mut payload.argv, path);
         }
         if let Some(task) = payload.beside.clone() {
             return Box::pin(self.run_beside(ctx, &task, payload)).await;
@@ -323,6 +328,8 @@ impl TaskHandler for CommandHandler {
         #[cfg(unix)]
         let image_dirs =
             environment.image().map(|image| inputs::image::apply(&ctx, &image, &mut payload)).transpose()?;
+        #[cfg(target_os = "linux")]
+        let view = Box::pin(self.open_view(&ctx, &payload)).await?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]
         if placed_secrets.is_empty()
@@ -354,6 +361,10 @@ impl TaskHandler for CommandHandler {
             inputs.image_dir = dirs.start;
             inputs.image_home = dirs.home;
             inputs.are_image_dirs_optional = dirs.are_optional;
+        }
+        #[cfg(target_os = "linux")]
+        if let Ok(inputs) = &mut inputs {
+            inputs.view = view;
         }
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| command_hash(&ctx, &json));
@@ -405,12 +416,12 @@ impl CommandHandler {
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
         // A system of its own has the same programs on all devices.
-        if environment.system().is_none() {
+        if environment.system().is_none() && payload.software.view().is_none() {
             let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs));
             inputs.placeholders =
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
-        } else {
+        } else if environment.system().is_some() {
             inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }
 
@@ -423,12 +434,20 @@ impl CommandHandler {
             inputs.restore_links(&self.dirs_seen(&inputs.dirs));
         }
 
+        #[cfg(target_os = "linux")]
+        let view_mounts = inputs.view.clone().map(|view| view.mount_into_folder(&mut inputs));
+
         let kills = diagnosis::memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
             let access = session.as_ref().map_or(ProgramAccess::Pipes, ProgramAccess::Terminal);
             let launched =
                 self.launch(ctx, &payload, LaunchSite::new(&inputs, (data, environment)), access, adjust).await;
+            #[cfg(target_os = "linux")]
+            let launched = match &inputs.view {
+                Some(view) if launched.is_err() => view.check_end(ctx, None).await.and(launched),
+                _ => launched,
+            };
             let LaunchedCommand { process, bounds, group, routes: _routes, .. } =
                 launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
             let stdin = if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() };
@@ -436,7 +455,11 @@ impl CommandHandler {
             let memory_kills = bounds.memory_kills.clone();
             let timeout = payload.timeout;
             let saved = checkpoints.as_deref_mut();
-            let supervised = |process| supervise((ctx, ctx.cancelled()), process, stdin, timeout, bounds, saved);
+            #[cfg(target_os = "linux")]
+            let stop = async { _ = ctx.cancel_token().run_until_cancelled(inputs.until_view_fails()).await };
+            #[cfg(not(target_os = "linux"))]
+            let stop = ctx.cancelled();
+            let supervised = |process| supervise((ctx, stop), process, stdin, timeout, bounds, saved);
             let mut ended = supervision::terminal::attend(ctx, session.take(), process, supervised).await;
             let killed = memory_kills.count() > 0;
             if let Some(group) = group {
@@ -461,6 +484,11 @@ impl CommandHandler {
         inputs.replace_links();
         #[cfg(target_os = "linux")]
         hindrance?;
+        #[cfg(target_os = "linux")]
+        if let Some(view) = inputs.view.take() {
+            drop(view_mounts);
+            view.check_end(ctx, ended.as_ref().ok()).await?;
+        }
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;

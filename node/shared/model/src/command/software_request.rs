@@ -13,6 +13,7 @@ mod tests;
 pub use added::{ADDED_MARK, AdditionNeed};
 pub use advice::{CALL_BY_NAME_ADVICE, MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 
+use super::local_view::{LOCAL_SOFTWARE, VIEW_ENTRY, ViewRef};
 use rc_node_packages::further_packages::FurtherPackages;
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,7 @@ pub struct SoftwareRequest {
     files: Vec<String>,
     further: FurtherPackages,
     is_for_gpu: bool,
+    view: Option<ViewRef>,
 }
 
 /// A request for software that is not valid. The message names the entry or the line, and the cause.
@@ -84,6 +86,11 @@ impl SoftwareRequest {
         let entries = request.entries();
         if request.has_image() && entries.len() > 1 + usize::from(request.is_for_gpu) {
             return Err(InvalidSoftware("an image is a whole system, so no package can be added to it".to_owned()));
+        }
+
+        if request.view.is_some() && entries.len() > 1 {
+            let why = "`local` is a whole system, so no package can be added to it; install the package here instead";
+            return Err(InvalidSoftware(why.to_owned()));
         }
 
         let count = entries.len();
@@ -128,6 +135,12 @@ impl SoftwareRequest {
             (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
             (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),
             _ if entry.starts_with(ADDED_MARK) => {}
+            _ if entry == LOCAL_SOFTWARE => {
+                return Err("only --with, a flow's file and Python can offer the software of a shell".to_owned());
+            }
+            _ if entry.starts_with(VIEW_ENTRY) => {
+                self.view = Some(entry.parse::<ViewRef>().map_err(|why| why.to_string())?)
+            }
             _ if self.further.add(entry)? => {}
             _ if entry == GPU_BUILD => self.is_for_gpu = true,
             _ if let Some(Ok(hash)) = entry.strip_prefix(PIP_FILES).map(str::parse::<BlobHash>) => {
@@ -136,6 +149,11 @@ impl SoftwareRequest {
             _ => self.conda.push(conda::normalised(entry)?),
         }
         Ok(())
+    }
+
+    /// The view of `--with local`. Such a request has no packages, so it [is empty](Self::is_empty).
+    pub const fn view(&self) -> Option<&ViewRef> {
+        self.view.as_ref()
     }
 
     /// Whether it names no package.
@@ -204,7 +222,8 @@ impl SoftwareRequest {
         let lists = [("", &self.conda), (PIP, &self.pip), (CONSTRAINT, &self.constraints), (PIP_FILES, &self.files)];
         let entries =
             lists.into_iter().flat_map(|(start, list)| list.iter().map(move |entry| format!("{start}{entry}")));
-        entries.chain(self.further.entries()).chain(self.is_for_gpu.then(|| GPU_BUILD.to_owned())).collect()
+        let entries = entries.chain(self.further.entries()).chain(self.view.iter().map(ToString::to_string));
+        entries.chain(self.is_for_gpu.then(|| GPU_BUILD.to_owned())).collect()
     }
 }
 

@@ -73,6 +73,9 @@ pub struct TaskMetadata<'a> {
     /// In a command of a job: the length of its blobs, without those that its whole batch reads.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) work_bytes: LazyField<'a, u64>,
+    /// The entry of `--with local`, because a record need not hold its payload.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub(crate) view: LazyField<'a, String>,
 }
 
 impl<'a> TaskMetadata<'a> {

@@ -5,7 +5,7 @@ mod inputs;
 
 pub use inputs::{PRIVATE_NAMES_VARIABLE, PrivateInputs, read_env_blob, remove_private_names};
 
-use crate::capabilities::{ENV_BLOB_CAPABILITY, HERE_CAPABILITY};
+use crate::capabilities::{ENV_BLOB_CAPABILITY, HERE_CAPABILITY, LOCAL_VIEW_CAPABILITY};
 use crate::task_types::volume::reads_volume;
 use rc_node_base::text::mentions;
 use rc_scheduler::TaskSpec;
@@ -15,12 +15,13 @@ use rc_scheduler::volume::volume_permission;
 const PRIVATE_FIELDS: &[&str] =
     &["\"here\"", "\"volume\"", "\"snapshot\"", "\"beside\"", "\"service\"", "\"env_blob\""];
 
-/// Whether a task is a command that can read a folder, a volume or private variables.
+/// Whether a task is a command that can read a folder, a volume, private variables or its user's software.
 #[must_use]
 pub fn is_private(spec: &TaskSpec) -> bool {
     let requires = |name| spec.required_permissions.contains(name);
     requires(HERE_CAPABILITY)
         || requires(ENV_BLOB_CAPABILITY)
+        || requires(LOCAL_VIEW_CAPABILITY)
         || volume_permission(spec).is_some()
         || reads_volume(spec)
 }

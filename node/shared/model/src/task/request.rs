@@ -15,7 +15,9 @@ pub mod requirements;
 pub mod retry;
 pub mod sandbox;
 
+use crate::command::local_view::view_permission;
 use crate::command::payload::CommandPayload;
+use crate::command::software_request::SoftwareRequest;
 use crate::json::number_literals::keep_spelling;
 use crate::task::limits::SandboxOptions;
 use crate::task::metadata::TaskMetadata;
@@ -307,7 +309,18 @@ impl TaskRequest {
             permissions.extend(service.map(|name| crate::serve::replica_permission(&name)));
         }
 
-        if capabilities.contains(&crate::capabilities::HERE_CAPABILITY) && self.requirements.only_devices.is_empty() {
+        let mut view = None;
+        if capabilities.contains(&crate::capabilities::LOCAL_VIEW_CAPABILITY) {
+            if self.requirements.has_gpu_flag() {
+                let why = "--with local does not go with a GPU, whose libraries must fit the driver of its device";
+                return Err(InvalidRequest::new("payload.with", why));
+            }
+            view = SoftwareRequest::of_payload(payload.get().as_bytes()).ok().and_then(|with| with.view().cloned());
+            permissions.extend(view.iter().map(|view| view_permission(&view.arch)));
+        }
+
+        let has_private_files = view.is_some() || capabilities.contains(&crate::capabilities::HERE_CAPABILITY);
+        if has_private_files && self.requirements.only_devices.is_empty() {
             capabilities.push(crate::capabilities::PRIVATE_FILES_CAPABILITY);
         }
 
@@ -342,6 +355,7 @@ impl TaskRequest {
             uses: Some(self.links.names).filter(|names| !names.is_empty()).into(),
             barrier: self.marks.barrier.into(),
             barriers: self.marks.barriers.into(),
+            view: view.map(|view| view.to_string()).into(),
             ..TaskMetadata::default()
         };
 

@@ -14,6 +14,8 @@ pub(super) mod folder_copy;
 #[cfg(unix)]
 pub(super) mod image;
 pub(super) mod kept_folder;
+#[cfg(target_os = "linux")]
+pub(super) mod local_view;
 pub(super) mod places;
 pub(super) mod secrets;
 #[cfg(target_os = "linux")]

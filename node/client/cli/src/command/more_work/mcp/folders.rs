@@ -45,6 +45,10 @@ impl AllowedFolders {
                 let found = self.find(file).map_err(|error| InvalidSoftware(error.in_one_line()))?;
                 return ListedSoftware::of_image_archive(&found.0);
             }
+            OwnValue::Shell => {
+                let why = "local reads files outside of the allowed directories; name a package";
+                return Err(InvalidSoftware(why.to_owned()));
+            }
             OwnValue::Program(_) => {
                 let why = "local: reads files outside of the allowed directories; name a package";
                 return Err(InvalidSoftware(why.to_owned()));

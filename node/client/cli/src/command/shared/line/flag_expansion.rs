@@ -4,6 +4,7 @@
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
 use crate::command::CliVerb;
 use crate::error::CliError;
+use crate::prepare::local_view::TerminalUse;
 use crate::prepare::private_variables;
 use crate::prepare::programs::{ProgramSupply, expand_software};
 use crate::progress::ProgressReporter;
@@ -98,6 +99,15 @@ pub(crate) async fn expand_flags(
         }
         _ => SOFTWARE,
     })
+}
+
+/// The use that a verb makes of the terminal while its commands run.
+pub(crate) fn terminal_use(verb: &CliVerb) -> TerminalUse {
+    match verb {
+        CliVerb::StoreInput(_) => TerminalUse::None,
+        CliVerb::Exec(args) if args.terminal || args.pipes => TerminalUse::Command,
+        _ => TerminalUse::Free,
+    }
 }
 
 /// The policy for the programs of a verb's command; `None` if that does not take them from its device.

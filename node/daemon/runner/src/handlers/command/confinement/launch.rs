@@ -81,6 +81,10 @@ impl CommandHandler {
         let dirs = &inputs.dirs;
         let mut seen = self.dirs_seen(dirs);
         seen.home = inputs.kept_home.clone().or_else(|| inputs.home_in_image()).unwrap_or(seen.home);
+        #[cfg(target_os = "linux")]
+        if let Some(view) = &inputs.view {
+            view.home().clone_into(&mut seen.home);
+        }
         let terminal = if let ProgramAccess::Terminal(it) = access
             && !payload.has_pipes
         {
@@ -91,6 +95,10 @@ impl CommandHandler {
         let permitted = beside.unwrap_or(ctx);
         let CommandPaths { granted: mut chosen, absent_disks } = self.command_paths(permitted, payload)?;
         let mut hold = self.hold(permitted, dirs, chosen.clone())?;
+        if payload.software.view().is_some() {
+            // The result must not depend on the device.
+            hold.read.retain(|path| chosen.contains(path));
+        }
         let places = self.places(permitted, &chosen, inputs, data).inspect_err(|_| ctx.set_device_fault(None))?;
         let granted_dirs = self.granted_as_seen(&chosen, &places);
         let has_own_network = !hold.network && self.shelter.tier() == SandboxTier::Namespaces;
@@ -111,6 +119,10 @@ impl CommandHandler {
         }
         let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
         let mut program = self.program(ctx, payload, &seen, grouped);
+        #[cfg(target_os = "linux")]
+        if let Some(view) = &inputs.view {
+            view.add_variables(&mut program, payload.env.len());
+        }
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
         let alias = inputs.alias.as_ref().filter(|_| program.cwd.is_relative());
@@ -194,6 +206,10 @@ impl CommandHandler {
         };
         #[cfg(target_os = "linux")]
         let channels = inputs.side_mounts.iter().fold(channels, |channels, mounts| mounts.add_to(channels));
+        #[cfg(target_os = "linux")]
+        let channels = inputs
+            .with_view(ctx, channels, &hold)
+            .map_err(|error| not_started(ctx, LaunchError::Hold(error.to_string()), &payload.software, ""))?;
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))
@@ -225,6 +241,10 @@ impl CommandHandler {
             rerun_alarm: inputs.side_mounts.as_ref().and_then(|mounts| mounts.rerun_alarm()),
             #[cfg(not(target_os = "linux"))]
             rerun_alarm: None,
+            #[cfg(target_os = "linux")]
+            ending: inputs.view.as_ref().map(|view| view.files.ending()),
+            #[cfg(not(target_os = "linux"))]
+            ending: None,
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,

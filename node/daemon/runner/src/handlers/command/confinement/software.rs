@@ -13,9 +13,10 @@ use crate::handlers::command::system::MetadataExt;
 pub(crate) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// Gives a line with `&>` to bash, if `path` has it. Some systems' `sh` would start the command before it in the
-/// background and end at once, with success.
-pub(crate) fn choose_shell(argv: &mut [String], path: &OsStr) {
-    if has_bash_redirection(argv) && std::env::split_paths(path).any(|dir| dir.join("bash").is_file()) {
+/// background and end at once, with success. A command with its user's software has no `path` on this device.
+pub(crate) fn choose_shell(argv: &mut [String], path: Option<&OsStr>) {
+    let has_bash = |path| std::env::split_paths(path).any(|dir| dir.join("bash").is_file());
+    if has_bash_redirection(argv) && path.is_none_or(has_bash) {
         "bash".clone_into(&mut argv[0]);
     }
 }

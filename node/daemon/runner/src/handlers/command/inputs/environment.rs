@@ -75,7 +75,8 @@ impl CommandHandler {
     /// Whether a command sees a system of its own, and not the device's.
     pub(crate) fn has_own_system(&self, ctx: &TaskContext, payload: &CheckedCommand) -> bool {
         let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE && !payload.software.is_empty());
-        lock.and_then(|(_, lock)| self.environments.as_ref()?.acquire(lock)?.system()).is_some()
+        payload.software.view().is_some()
+            || lock.and_then(|(_, lock)| self.environments.as_ref()?.acquire(lock)?.system()).is_some()
     }
 
     /// Begins the advice about a missing program, if the command's software may be the cause.

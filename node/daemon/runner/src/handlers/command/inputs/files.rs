@@ -112,6 +112,8 @@ pub(crate) struct WorkDirSnapshot {
     pub(crate) kept_folder_dir: Option<PathBuf>,
     #[cfg(target_os = "linux")]
     pub(crate) side_mounts: Option<super::side_mounts::SideMounts>,
+    #[cfg(target_os = "linux")]
+    pub(crate) view: Option<std::sync::Arc<super::local_view::LocalView>>,
     #[cfg(unix)]
     pub(crate) image: Option<rc_node_software::InstalledImage>,
     /// The directory of that image, if the command starts there.
@@ -286,6 +288,8 @@ impl WorkDirSnapshot {
             kept_folder_dir: None,
             #[cfg(target_os = "linux")]
             side_mounts: None,
+            #[cfg(target_os = "linux")]
+            view: None,
             #[cfg(unix)]
             image: None,
             image_dir: None,

@@ -47,7 +47,7 @@ use rc_scheduler::{RerunCause, RerunMark};
 use folder_guard::FolderGuard;
 use lesson_finder::LessonFinder;
 use mount::SideMount;
-use mount_point::MountPoint;
+pub(crate) use mount_point::MountPoint;
 use watcher::MountWatcher;
 
 use super::data::TaskData;
@@ -198,7 +198,8 @@ impl CommandHandler {
         mut inputs: WorkDirSnapshot,
         data: &TaskData,
     ) -> WorkDirSnapshot {
-        if !inputs.dirs.is_nested() || self.shelter.tier() != SandboxTier::Namespaces {
+        // A view has the user's own home directory, and the folder at its place there.
+        if !inputs.dirs.is_nested() || self.shelter.tier() != SandboxTier::Namespaces || inputs.view.is_some() {
             return inputs;
         }
 

@@ -70,6 +70,7 @@ pub(crate) async fn supervise(
     let volume = bounds.volume.clone();
     let placeholders = bounds.placeholders.clone();
     let rerun_alarm = bounds.rerun_alarm.clone();
+    let ending = bounds.ending.clone();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -111,6 +112,9 @@ pub(crate) async fn supervise(
         () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
+    if let Some(ending) = ending {
+        ending.cancel();
+    }
     if let Some(volume) = &volume {
         volume.pause_snapshots(ctx).await;
     }

@@ -102,7 +102,7 @@ impl CommandHandler {
             .as_ref()
             .map(|(time, _)| *time)
             .or(payload.warm)
-            .filter(|_| !payload.software.has_image());
+            .filter(|_| !payload.software.has_image() && payload.software.view().is_none());
 
         let scope = &ctx.settings().scope;
         let affinity = scope.warm.as_ref().map(|(affinity, _)| *affinity);

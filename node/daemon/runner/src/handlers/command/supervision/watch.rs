@@ -63,6 +63,8 @@ pub(crate) struct UsageLimits {
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(crate) memory_kills: MemoryKills,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
+    /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
+    pub(crate) ending: Option<tokio_util::sync::CancellationToken>,
     pub(crate) rerun_alarm: Option<super::rerun_alarm::RerunAlarm>,
 }
 

@@ -20,7 +20,7 @@ enum PointKind {
 
 /// An empty file or directory, or a link. Dropping it removes it, and the directories that were made for it and have stayed
 /// empty.
-pub(super) struct MountPoint {
+pub(crate) struct MountPoint {
     top: OpenDirectory,
     /// Below `top`.
     path: PathBuf,
@@ -39,7 +39,7 @@ fn make_directory(parent: &OpenDirectory, name: &OsStr, user: Option<TaskUser>) 
 }
 
 impl MountPoint {
-    pub(super) fn directory(top: &Path, path: &Path, user: Option<TaskUser>) -> io::Result<Self> {
+    pub(crate) fn directory(top: &Path, path: &Path, user: Option<TaskUser>) -> io::Result<Self> {
         Self::make(top, path, PointKind::Directory, user)
     }
 

@@ -1,0 +1,174 @@
+//! Gives a command with `--with local` the files and the variables of its user's shell.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_model::command::local_view::ShellState;
+use rc_node_model::task::error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::{CheckedCommand, path_below};
+use rc_node_model::task_types::volume::short_hash;
+use rc_node_sandbox::{AccessPolicy, ProgramChannels, ProgramSpec, SystemRoot};
+use rc_node_view::{CommandView, ViewAttempt, ViewFailure, ViewHub, ViewWait};
+use rc_scheduler::{DeviceFault, RerunCause};
+
+use super::files::WorkDirSnapshot;
+use super::side_mounts::MountPoint;
+use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause};
+use crate::handlers::command::{CommandHandler, system};
+
+/// Filled when the network runs.
+pub(crate) type ViewSlot = Arc<OnceLock<ViewHub>>;
+
+/// The open view of a command.
+pub(crate) struct LocalView {
+    pub(crate) files: CommandView,
+    shell: ShellState,
+}
+
+/// Stands for the commands that probably read the same files. A mistake only costs time.
+fn program_key(argv: &[String]) -> u64 {
+    let program = match argv {
+        [_, flag, line, ..] if flag == "-c" => line.split_whitespace().next().unwrap_or_default(),
+        _ => &argv[0],
+    };
+    short_hash(program.as_bytes())
+}
+
+impl CommandHandler {
+    /// Lets commands use `--with local`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_views(self, views: Arc<OnceLock<ViewHub>>) -> Self {
+        Self { views, ..self }
+    }
+
+    /// Opens the command's view, if it has one. Waits for the origin if it must.
+    pub(crate) async fn open_view(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+    ) -> Result<Option<Arc<LocalView>>, TaskError> {
+        let Some(view) = payload.software.view() else { return Ok(None) };
+        let (Some(hub), Ok(task), true) = (self.views.get(), ctx.task().parse(), self.shelter.can_serve_roots()) else {
+            let why = "--with local needs sandbox level 2, Linux 5.11 and /dev/fuse on the device";
+            return Err(TaskError::new(ErrorClass::UnsupportedOperation, why));
+        };
+
+        let waiting = ctx.clone();
+        let attempt = ViewAttempt {
+            task,
+            program: program_key(&payload.argv),
+            other_workers: ctx.settings().reruns.others.iter().map(|other| other.id).collect(),
+            cancel: ctx.cancel_token().clone(),
+            on_wait: Box::new(move |wait| waiting.set_wait(wait.map(ViewWait::to_string).as_deref())),
+        };
+        let files = CommandView::new(hub, view, attempt);
+
+        match ctx.cancel_token().run_until_cancelled(files.open()).await {
+            Some(Ok(shell)) => Ok(Some(Arc::new(LocalView { files, shell }))),
+            Some(Err(failure)) => Err(view_error(ctx, &files, &failure).await),
+            None => Err(TaskError::stopped()),
+        }
+    }
+}
+
+async fn view_error(ctx: &TaskContext, files: &CommandView, failure: &ViewFailure) -> TaskError {
+    let message = format!("cannot use the software of {}: {failure}", files.origin_name().await);
+    if matches!(failure, ViewFailure::WorkerDisk(_)) && !ctx.settings().reruns.traits.has_outside_effects() {
+        ctx.set_device_fault(Some(DeviceFault::Unable));
+        return TaskError::new(ErrorClass::ResourceExhausted, message);
+    }
+
+    // The command would fail alike on all devices.
+    ctx.set_device_fault(None);
+    TaskError::new(ErrorClass::UnsupportedOperation, message)
+}
+
+impl WorkDirSnapshot {
+    /// Makes the view the root of a sandbox, if the command has one.
+    pub(crate) fn with_view(
+        &self,
+        ctx: &TaskContext,
+        channels: ProgramChannels,
+        access: &AccessPolicy,
+    ) -> io::Result<ProgramChannels> {
+        let Some(view) = &self.view else { return Ok(channels) };
+        let places = channels.places.iter().map(|place| &place.path);
+        let links = channels.links.iter().map(|(path, _)| path);
+        let covered = places.chain(links).chain(&access.read).chain(&access.write).cloned().collect();
+
+        let mut root = super::image::with_changes(ctx, self, SystemRoot::served(view.files.server(covered)))?;
+        root.home = Some(view.shell.home.clone());
+        Ok(ProgramChannels { system: Some(root), ..channels })
+    }
+
+    /// Completes when the command has to end because of its view.
+    pub(crate) async fn until_view_fails(&self) {
+        match &self.view {
+            Some(view) => view.files.until_failed().await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+impl LocalView {
+    pub(crate) fn home(&self) -> &Path {
+        &self.shell.home
+    }
+
+    /// Puts the shell's variables before the last `kept` ones, which override them.
+    pub(crate) fn add_variables(&self, program: &mut ProgramSpec, kept: usize) {
+        let own = program.env.split_off(program.env.len() - kept);
+        // A shell without this variable has another locale.
+        program.env.retain(|(name, _)| name != system::ENCODING.0);
+
+        let variables = self.shell.variables.iter().map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        program.env.extend(variables.chain(own));
+    }
+
+    /// Mounts the offered directories of the user's folder that its copy lacks, such as `.venv`. The mount points last until
+    /// they are dropped.
+    pub(crate) fn mount_into_folder(&self, inputs: &mut WorkDirSnapshot) -> Vec<MountPoint> {
+        let Some(folder) = inputs.folder.clone() else { return Vec::new() };
+        let mut points = Vec::new();
+        for dir in &self.shell.dirs_in_folder {
+            let below = dir.strip_prefix(&folder.origin.path).ok();
+            let Some(below) = below.and_then(|below| path_below(below.as_os_str().as_encoded_bytes())) else {
+                continue;
+            };
+
+            let path = folder.dir().join(below);
+            if inputs.dirs.work.join(&path).symlink_metadata().is_err()
+                && let Ok(point) = MountPoint::directory(&inputs.dirs.work, &path, inputs.user)
+            {
+                inputs.data_mounts.push((dir.clone(), path));
+                points.push(point);
+            }
+        }
+        points
+    }
+
+    /// Reports the private files that a command has missed. Fails if a file could not be served, or if a wait for the origin
+    /// has spoiled the run: the command's own timers count that time.
+    pub(crate) async fn check_end(&self, ctx: &TaskContext, ended: Option<&CommandEnd>) -> Result<(), TaskError> {
+        for notice in self.files.take_notices() {
+            ctx.output(OutputStream::Stderr, format!("rc-node: {notice}\n").as_bytes());
+        }
+        if let Some(failure) = self.files.failure() {
+            return Err(view_error(ctx, &self.files, &failure).await);
+        }
+
+        let is_spoiled =
+            ended.is_some_and(|end| matches!(end.why, CommandEndCause::TimerExpired | CommandEndCause::HoldsLock));
+        if is_spoiled && ctx.suspension().was_held() {
+            ctx.set_rerun(RerunCause::Kill.into());
+            let origin = self.files.origin_name().await;
+            let why = format!("the command's own timer or lock has outlasted its wait for {origin}");
+            return Err(TaskError::new(ErrorClass::ResourceExhausted, why));
+        }
+        Ok(())
+    }
+}

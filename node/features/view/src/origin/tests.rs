@@ -1,0 +1,1 @@
+//! Asks an origin about real directories.
