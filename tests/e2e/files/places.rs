@@ -110,6 +110,37 @@ fn a_command_that_runs_again_for_its_folder_prints_each_line_once() {
     }
 }
 
+/// Deletes a file through the home directory in the middle of much output.
+const DELETES_AMID_OUTPUT: &str = r#"import os, time
+print("row"); time.sleep(1)
+d = os.path.expanduser("~/top/app"); os.listdir(d); os.listdir(d + "/..")
+for _ in range(19): print("row"); time.sleep(0.005)
+os.unlink(d + "/b.tmp"); print(os.path.exists("b.tmp")); time.sleep(0.5)"#;
+
+#[test]
+#[ignore = "needs sandbox level 2 and Python"]
+fn no_line_of_an_attempt_that_has_lost_files_is_printed() {
+    rc_rig::needs!(Program("python3"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+
+    // The search for lost files takes long in this folder.
+    place.ok("mkdir -p top/app/many; cd top/app; touch b.tmp; cd many; seq 20000 | xargs touch");
+    let exec = format!("export HOME=$PWD; cd top/app; rc-node exec --here --yes -- python3 -c '{DELETES_AMID_OUTPUT}'");
+    assert_eq!(place.ok(&exec), "row\n".repeat(20) + "True\n");
+
+    let empties = "rm -r sub; for name in ~/top/app/*; do unlink $name; done; test -e job.sh && echo kept || echo gone";
+    for end in ["sleep 1", "sleep 7"] {
+        let [printed, left, said] = in_home_folder(&place, &format!("{empties}; {end}"));
+        assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{end}: {said}");
+    }
+
+    // The output that has waited is not lost if the attempt counts.
+    let [printed, left, said] = in_home_folder(&place, "rm -r *; echo empty; sleep 0.5; touch new");
+    assert_eq!([printed, left], ["empty", ".env new"], "{said}");
+}
+
 #[test]
 #[ignore = "needs sandbox level 2, Python, git and rsync"]
 fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {

@@ -65,6 +65,7 @@ impl CommandHandler {
                 return Err(error);
             }
         };
+        ended.whole.release_held(ctx).await;
         if let Some(placeholders) = &inputs.placeholders
             && let Some(program) = placeholders.started()
         {

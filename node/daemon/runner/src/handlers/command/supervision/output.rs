@@ -19,10 +19,13 @@ use super::output_spill::{OutputSpill, StreamSpill};
 use crate::handlers::command::system::{PipeEnd, unread_bytes};
 
 /// Small, because up to a thousand chunks may wait for a live reader.
-const CHUNK_BYTES: usize = 8 * 1024;
+pub(super) const CHUNK_BYTES: usize = 8 * 1024;
 
 /// Pause before checking again whether live readers have caught up.
 const PAUSE: Duration = Duration::from_millis(2);
+
+/// Pause before asking again whether held output may leave.
+const HOLD_PAUSE: Duration = Duration::from_millis(20);
 
 /// Where the system does not tell how much a pipe holds, it counts as empty after this time.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -131,11 +134,16 @@ pub(crate) async fn collect(
     let placeholders = spill.lock().await.placeholders.clone();
     while left != Some(0) {
         let room = left.map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
+        let is_holding = spill.lock().await.is_holding();
         let read = tokio::select! {
             biased;
             () = done.cancelled(), if left.is_none() => None,
             read = pipe.read(&mut buffer[..room]) => Some(read),
             () = async { sleep(SILENCE_MAX).await }, if cfg!(windows) && left.is_some() => break,
+            () = async { sleep(HOLD_PAUSE).await }, if is_holding => {
+                spill.lock().await.judge_held(ctx, &[]).await;
+                continue;
+            }
         };
 
         let chunk = match read {

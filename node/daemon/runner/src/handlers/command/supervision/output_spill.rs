@@ -16,10 +16,15 @@ use rc_node_handler::{OutputStream, STREAM_BYTES_MAX, TaskContext};
 use rc_node_model::command::result::ResultOutput;
 use rc_node_model::task::error::TaskError;
 
+use super::output::CHUNK_BYTES;
+use super::rerun_alarm::{RerunAlarm, RunVerdict};
+
 /// Size of the buffer between the output and the blob.
 const PIPE_BYTES: usize = 64 * 1024;
 /// A filter may print so many bytes more for each byte of its standard input.
 const FILTER_GROWTH: u64 = 4;
+/// Limit on the standard output that waits for a verdict on its run.
+const HELD_BYTES_MAX: usize = 4 << 20;
 
 /// A blob that is being written. Dropping it discards the blob: the first field is dropped first.
 struct SpillBlob {
@@ -38,7 +43,9 @@ pub(crate) struct StreamSpill {
     mask: Option<OutputMask>,
     /// Output that follows the start of a placeholder is wrong, and nobody gets it.
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
-    pub(super) rerun_alarm: Option<super::rerun_alarm::RerunAlarm>,
+    pub(super) rerun_alarm: Option<RerunAlarm>,
+    /// The standard output that waits for the alarm's verdict.
+    held: Vec<u8>,
 }
 
 impl StreamSpill {
@@ -48,12 +55,40 @@ impl StreamSpill {
         let mask = ctx.hidden_values().map(|values| self.mask.get_or_insert_with(|| OutputMask::new(values)));
         let masked = mask.map(|mask| if chunk.is_empty() { mask.finish() } else { mask.push(chunk) });
         let chunk = masked.as_deref().unwrap_or(chunk);
-        if !chunk.is_empty()
-            && self.placeholders.as_ref().is_none_or(|it| it.started().is_none())
-            && self.rerun_alarm.as_ref().is_none_or(|alarm| alarm.admits(stream, chunk))
-        {
-            self.write(ctx, stream, chunk).await;
-            ctx.output(stream, chunk);
+        if chunk.is_empty() || self.placeholders.as_ref().is_some_and(|it| it.started().is_some()) {
+            return;
+        }
+
+        if let Some(alarm) = &self.rerun_alarm {
+            if stream == OutputStream::Stdout {
+                self.held.extend_from_slice(chunk);
+                return self.judge_held(ctx, chunk).await;
+            }
+            // Errors always leave, because they explain the repetition.
+            alarm.judge(stream, chunk, false);
+        }
+        self.write(ctx, stream, chunk).await;
+        ctx.output(stream, chunk);
+    }
+
+    pub(super) const fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Passes on the held output if its run is sound. `latest` is the part that the alarm has not seen.
+    pub(super) async fn judge_held(&mut self, ctx: &TaskContext, latest: &[u8]) {
+        let Some(alarm) = &self.rerun_alarm else { return };
+        match alarm.judge(OutputStream::Stdout, latest, self.held.len() >= HELD_BYTES_MAX) {
+            RunVerdict::Sound => self.release_held(ctx).await,
+            RunVerdict::Undecided => {}
+            RunVerdict::Spoiled => self.held.clear(),
+        }
+    }
+
+    async fn release_held(&mut self, ctx: &TaskContext) {
+        for chunk in std::mem::take(&mut self.held).chunks(CHUNK_BYTES) {
+            self.write(ctx, OutputStream::Stdout, chunk).await;
+            ctx.output(OutputStream::Stdout, chunk);
         }
     }
 
@@ -120,6 +155,11 @@ impl OutputSpill {
     pub(crate) fn unstored() -> Self {
         let stream = || Arc::new(Mutex::new(StreamSpill { bytes: STREAM_BYTES_MAX, ..StreamSpill::default() }));
         Self { stdout: stream(), stderr: stream() }
+    }
+
+    /// Passes on the output that was still held back when the command ended. Call it if the run counts.
+    pub(crate) async fn release_held(&self, ctx: &TaskContext) {
+        self.stdout.lock().await.release_held(ctx).await;
     }
 
     /// Adds the blobs of long streams to the result.

@@ -6,10 +6,21 @@ use std::sync::Arc;
 use rc_node_handler::OutputStream;
 use tokio_util::sync::CancellationToken;
 
+/// Says whether the output that a run has written so far may leave.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has mounts that spoil a run"))]
+pub(crate) enum RunVerdict {
+    Sound,
+    /// Standard output is held back, and the judge is asked again.
+    Undecided,
+    /// The command has to run again.
+    Spoiled,
+}
+
 /// Judges the run before each piece of its output.
 pub(crate) trait RunJudge: Send + Sync {
-    /// Whether the command has to run again. `stderr` is the piece if it belongs to that stream, and empty otherwise.
-    fn is_spoiled(&self, stderr: &str) -> bool;
+    /// Judges the run after this piece, which may be empty. With `is_urgent`, the verdict is not `Undecided`.
+    fn judge(&self, stream: OutputStream, piece: &str, is_urgent: bool) -> RunVerdict;
 }
 
 /// Asks a judge until it has found the run spoiled.
@@ -25,14 +36,17 @@ impl RerunAlarm {
         Self { judge, raised: CancellationToken::new() }
     }
 
-    /// Whether a piece may be passed on. Errors always may, because they explain the repetition.
-    pub(super) fn admits(&self, stream: OutputStream, chunk: &[u8]) -> bool {
-        let is_error = stream == OutputStream::Stderr;
-        let stderr = String::from_utf8_lossy(if is_error { chunk } else { &[] });
-        if !self.raised.is_cancelled() && self.judge.is_spoiled(&stderr) {
+    /// See [`RunJudge::judge`].
+    pub(super) fn judge(&self, stream: OutputStream, chunk: &[u8], is_urgent: bool) -> RunVerdict {
+        if self.raised.is_cancelled() {
+            return RunVerdict::Spoiled;
+        }
+
+        let verdict = self.judge.judge(stream, &String::from_utf8_lossy(chunk), is_urgent);
+        if verdict == RunVerdict::Spoiled {
             self.raised.cancel();
         }
-        is_error || !self.raised.is_cancelled()
+        verdict
     }
 
     /// Never completes without an alarm.

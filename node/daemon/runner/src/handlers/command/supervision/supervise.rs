@@ -137,7 +137,9 @@ pub(crate) async fn supervise(
         let began = Instant::now();
         process.stop(&processes, marks, grace).await;
         killed_after = (!grace.is_zero() && began.elapsed() >= grace).then_some(grace);
-        pumps.finish().await.1
+        let whole = pumps.finish().await.1;
+        whole.release_held(ctx).await;
+        whole
     } else if matches!(why, CommandEndCause::Exited) {
         let (closed, whole) = pumps.finish().await;
         if !closed || process.tier() == SandboxTier::Limits {

@@ -2,22 +2,26 @@
 //!
 //! In `find ~ -name '*.tmp' -delete; ls | wc -l`, the first attempt loses files that a close watch would have spared, so its
 //! count is wrong. The finder looks before each piece of output, and the user gets only the count of the second attempt.
+//! Output waits while the finder cannot tell yet.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rc_node_base::locks::locked;
 use rc_node_guess::errors::paths::{refused_by_git, reports_mount_error};
+use rc_node_handler::OutputStream;
 
 use super::MountLesson;
 use super::folder_guard::FolderGuard;
 use super::watcher::MountWatcher;
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
-use crate::handlers::command::supervision::rerun_alarm::RunJudge;
+use crate::handlers::command::supervision::rerun_alarm::{RunJudge, RunVerdict};
 
 /// While the command runs, each search for lost files is followed by a pause of so many times its duration.
 const PAUSE_FACTOR: u32 = 10;
+/// Longest time for which output waits to see how a command goes on.
+const DOUBT_TIME: Duration = Duration::from_secs(5);
 
 /// Judges an attempt whose calls are watched, and which may run again.
 pub(super) struct LessonFinder {
@@ -26,6 +30,8 @@ pub(super) struct LessonFinder {
     /// The inputs, as the node sees them.
     files: Vec<PathBuf>,
     next_search: Mutex<Instant>,
+    /// Since when the folder is known to be emptied.
+    emptied_at: Mutex<Option<Instant>>,
     /// The lesson for which the attempt was stopped.
     early_lesson: OnceLock<MountLesson>,
 }
@@ -33,7 +39,14 @@ pub(super) struct LessonFinder {
 impl LessonFinder {
     pub(super) fn new(watcher: Arc<MountWatcher>, starts_at_home: bool, inputs: &WorkDirSnapshot) -> Self {
         let files = inputs.files.keys().map(|path| inputs.dirs.work.join(path)).collect();
-        Self { watcher, starts_at_home, files, next_search: Mutex::new(Instant::now()), early_lesson: OnceLock::new() }
+        Self {
+            watcher,
+            starts_at_home,
+            files,
+            next_search: Mutex::new(Instant::now()),
+            emptied_at: Mutex::default(),
+            early_lesson: OnceLock::new(),
+        }
     }
 
     pub(super) fn early_lesson(&self) -> Option<MountLesson> {
@@ -62,17 +75,33 @@ impl LessonFinder {
         self.files.iter().any(|path| path.symlink_metadata().is_err())
     }
 
-    /// The same, unless the searches would slow down a command with many files and much output.
-    fn is_any_file_seen_gone(&self) -> bool {
+    /// Judges the run by its lost files. The pauses between searches keep a command with many files and much output fast.
+    fn judge_losses(&self, is_urgent: bool) -> RunVerdict {
+        let mut emptied_at = locked(&self.emptied_at);
+        if !self.any_guard(FolderGuard::might_have_spared) {
+            *emptied_at = None;
+            return RunVerdict::Sound;
+        }
+
         let began = Instant::now();
         let mut next_search = locked(&self.next_search);
-        if began < *next_search {
-            return false;
+        if began < *next_search && !is_urgent {
+            return RunVerdict::Undecided;
         }
 
         let is_gone = self.is_any_file_gone();
         *next_search = began + began.elapsed() * (PAUSE_FACTOR + 1);
-        is_gone
+        if !is_gone {
+            return RunVerdict::Sound;
+        }
+
+        // A folder that is only empty may be filled again.
+        let may_wait = !is_urgent && emptied_at.get_or_insert(began).elapsed() < DOUBT_TIME;
+        if may_wait && !self.any_guard(FolderGuard::is_clearing_out) {
+            RunVerdict::Undecided
+        } else {
+            RunVerdict::Spoiled
+        }
     }
 
     /// Whether git has refused a path through `~/FOLDER`, because the command has started at the folder's other path.
@@ -84,10 +113,14 @@ impl LessonFinder {
 }
 
 impl RunJudge for LessonFinder {
-    fn is_spoiled(&self, stderr: &str) -> bool {
-        // A folder that is only empty may be filled again, so that is judged at the end.
-        let has_lost_files = self.any_guard(FolderGuard::is_clearing_out) && self.is_any_file_seen_gone();
-        let lesson = self.lesson(has_lost_files, stderr);
-        lesson.map(|lesson| self.early_lesson.get_or_init(|| lesson)).is_some()
+    fn judge(&self, stream: OutputStream, piece: &str, is_urgent: bool) -> RunVerdict {
+        let by_losses = self.judge_losses(is_urgent);
+        let stderr = if stream == OutputStream::Stderr { piece } else { "" };
+        if let Some(lesson) = self.lesson(by_losses == RunVerdict::Spoiled, stderr) {
+            self.early_lesson.get_or_init(|| lesson);
+            return RunVerdict::Spoiled;
+        }
+
+        by_losses
     }
 }
