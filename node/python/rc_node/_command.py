@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Callable, Union
 from urllib.parse import parse_qs
 
 from . import _calls, _here, _inputs
-from ._continued import STOP_NOTICE, ContinuingRun
+from ._continued import MOUNTS_NOTICE, STOP_NOTICE, ContinuingRun, RepeatedRun
 from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
 from ._fields import Argv, Files, Input
 from ._files import SeenFile, SentFile, database_log, list_files, log
@@ -445,19 +445,23 @@ class OutputPrinter:
         self._decoders = {name: codecs.getincrementaldecoder("utf-8")("replace") for name in ("stdout", "stderr")}
         self._shown = bytearray()
         self._is_stopped = False
-        self._continuing: ContinuingRun | None = None
+        self._is_stopped_for_mount = False
+        self._continuing: ContinuingRun | RepeatedRun | None = None
 
     def _unseen(self, line: LogLine) -> bytes:
         """The data of a line, without the standard output that a stopped run has printed already."""
         if line.event == "attempt":
-            if self._is_stopped or (self._continuing is not None and not self._continuing.fits()):
+            if self._is_stopped_for_mount:
+                self._continuing = RepeatedRun(bytes(self._shown))
+            elif self._is_stopped or (self._continuing is not None and not self._continuing.fits()):
                 self._continuing = ContinuingRun(bytes(self._shown))
             else:
                 self._continuing = None
                 self._shown.clear()
-            self._is_stopped = False
+            self._is_stopped = self._is_stopped_for_mount = False
         if line.stream != "stdout":
             self._is_stopped |= STOP_NOTICE in line.data
+            self._is_stopped_for_mount |= MOUNTS_NOTICE in line.data
             return line.data
 
         data = line.data if self._continuing is None else self._continuing.unseen(line.data)
@@ -465,7 +469,9 @@ class OutputPrinter:
         return data
 
     def check(self, done: CompletedCommand[Any]) -> None:
-        """Raises ``Error`` if the command has succeeded with output that could not continue that of its stopped run."""
+        """Ends the output. Raises ``Error`` if a successful run could not continue that of its stopped run."""
+        if isinstance(self._continuing, RepeatedRun):
+            self._write("stdout", self._continuing.finish())
         if done.returncode != 0 or self._continuing is None:
             return
         if not self._continuing.fits():
@@ -474,17 +480,19 @@ class OutputPrinter:
         if self._continuing.has_replaced_lines():
             log.warning("the first lines are from the stopped attempt, and differ in the last one")
 
-    def __call__(self, line: LogLine) -> None:
-        data = self._unseen(line)
-        stream = sys.stderr if line.stream == "stderr" else sys.stdout
+    def _write(self, name: str, data: bytes) -> None:
+        stream = sys.stderr if name == "stderr" else sys.stdout
         if data and stream is not None:
             stream.flush()
             # The streams of a notebook take only text.
             if hasattr(stream, "buffer"):
                 stream.buffer.write(data)
             else:
-                stream.write(self._decoders[line.stream].decode(data))
+                stream.write(self._decoders[name].decode(data))
             stream.flush()
+
+    def __call__(self, line: LogLine) -> None:
+        self._write("stderr" if line.stream == "stderr" else "stdout", self._unseen(line))
         if self._tell is not None:
             self._tell(line)
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 import calls
-from rc_node._continued import ContinuingRun
+from rc_node._continued import ContinuingRun, RepeatedRun
 from rc_node._pool._second_try import SecondTries
 from rc_node._rerun import CallTraits, Cause, may_rerun
 from support import PATIENCE, Node
@@ -50,6 +50,13 @@ class ContinuedOutput(unittest.TestCase):
             run, data = ContinuingRun(case["shown"].encode()), case["next"].encode()
             added = b"".join(run.unseen(data[at : at + size]) for at in range(0, len(data), size))
             self.assertEqual(added.decode() if run.fits() else None, case["added"], (case, size))
+
+    def test_every_case_after_a_stop_for_a_mount(self):
+        cases = json.loads((Path(__file__).resolve().parents[3] / "tests/cases/repeated_output.json").read_text())
+        for case, size in itertools.product(cases, (1, 1000)):
+            run, data = RepeatedRun(case["shown"].encode()), case["next"].encode()
+            added = b"".join(run.unseen(data[at : at + size]) for at in range(0, len(data), size)) + run.finish()
+            self.assertEqual(added.decode(), case["added"], (case, size))
 
 
 class Effects(PoolCase):

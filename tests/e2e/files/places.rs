@@ -110,6 +110,41 @@ fn a_command_that_runs_again_for_its_folder_prints_each_line_once() {
     }
 }
 
+#[test]
+#[ignore = "needs sandbox level 2 and Python"]
+fn a_command_that_runs_again_for_its_folder_may_print_other_lines() {
+    rc_rig::needs!(Program("python3"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let python = |code: &str| format!("python3 -c 'import os; d = os.path.expanduser(\"~/top/app\")\n{code}'");
+    let make = python("os.makedirs(d)");
+
+    // Only the first run has the path, which stands in for chance.
+    let either =
+        |first: &str, second: &str| format!("if test -d ~/top/app; then {first}; else {second}; fi; sleep 0.5; {make}");
+    for (script, output) in [
+        (either("echo up 59 min", "echo up 1:00"), "up 59 min end"),
+        (either("printf '12: '", "printf '345: '"), "12: end"),
+        (either("seq 2; rest=3", "echo 3; rest='1 2'") + "; printf '%s\\n' $rest", "1 2 3 end"),
+        (either("seq -f '%g files' 3", "echo 1 files"), "1 files 2 files 3 files end"),
+        (format!("echo begin; {make} || {{ sleep 0.2; echo it has failed; exit 1; }}"), "begin end"),
+        (python("try: os.makedirs(d)\nexcept OSError as error: print(error); raise"), "end"),
+    ] {
+        let [printed, left, said] = in_home_folder(&place, &format!("{script}; echo end; touch made"));
+        assert_eq!([&*printed, &left], [output, ".env a b.tmp made sub/c"], "{script}: {said}");
+    }
+
+    // A command that deals with the failure loses no output.
+    let [printed, _, said] = in_home_folder(&place, &format!("{make} || {{ sleep 0.2; echo it exists; }}"));
+    assert_eq!(printed, "it exists", "{said}");
+
+    place.ok(&format!("cat >top/app/job.sh <<'END'\n{}; printf end\nEND", either("echo a b", "echo c")));
+    let run = r#"import rc_node; rc_node.Client().run(["sh", "-e", "job.sh"], here=True, capture_output=False)"#;
+    let package = format!("PYTHONPATH={}/../node/python", env!("CARGO_MANIFEST_DIR"));
+    assert_eq!(place.ok(&format!("export HOME=$PWD; cd top/app; {package} python3 -Bc '{run}'")), "a b\nend");
+}
+
 /// Deletes a file through the home directory in the middle of much output.
 const DELETES_AMID_OUTPUT: &str = r#"import os, time
 print("row"); time.sleep(1)

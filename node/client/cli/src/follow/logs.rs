@@ -2,6 +2,7 @@
 
 mod command_runs;
 mod continued_output;
+mod repeated_run;
 mod shown_output;
 
 pub(crate) use command_runs::CommandRuns;
@@ -14,7 +15,7 @@ use crate::width::prose_for_stderr;
 use rc_node_client::deliver::COMPARED_BYTES;
 use rc_node_client::follow::{OutputGaps, read_log};
 use rc_node_model::api::LogView;
-use rc_node_model::command::stop_notice;
+use rc_node_model::command::stop_notice::{self, StopCause};
 use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
@@ -56,8 +57,8 @@ pub(crate) struct PrintedLog {
     attempt: Option<u32>,
     /// The next attempt belongs to a new task, which repeats the command whose output is shown.
     is_resubmitted: bool,
-    /// The latest attempt was stopped before a missing program, so the next one continues its output.
-    awaits_continuation: bool,
+    /// The latest attempt was stopped for this reason, so the next one continues its output.
+    stop_cause: Option<StopCause>,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -208,7 +209,7 @@ impl PrintedLog {
                 self.tail.drain(..self.tail.len().saturating_sub(COMPARED_BYTES));
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream != "stdout" {
-                    self.awaits_continuation |= stop_notice::is_in(&bytes);
+                    self.stop_cause = self.stop_cause.or_else(|| stop_notice::cause_in(&bytes));
                     self.err(&bytes);
                 } else if self.command || self.wants_result {
                     self.out_once(Some(&bytes));
@@ -220,8 +221,8 @@ impl PrintedLog {
             LogView::Attempt { device, attempt, .. } => {
                 let is_resubmitted = std::mem::take(&mut self.is_resubmitted);
                 let is_repeated = self.attempt.replace(*attempt) == Some(*attempt) || is_resubmitted;
-                if std::mem::take(&mut self.awaits_continuation) {
-                    self.shown.expect_continuation();
+                if let Some(cause) = self.stop_cause.take() {
+                    self.shown.expect_continuation(cause);
                 } else if is_repeated && (self.starts_anew || self.shown.is_incomplete()) {
                     self.shown.expect_again();
                 } else {

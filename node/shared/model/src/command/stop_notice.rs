@@ -4,6 +4,7 @@
 //! `node/python/rc_node/_continued.py` recognises it, too.
 
 const START: &str = "rc-node: the command stops here and starts again, because ";
+const MOUNTS: &str = "it needs its files at other paths";
 
 /// The notice for a program.
 #[must_use]
@@ -14,11 +15,21 @@ pub fn about(program: &str) -> String {
 /// The notice for a command whose folder or data has to be mounted differently.
 #[must_use]
 pub fn about_mounts() -> String {
-    format!("{START}it needs its files at other paths\n")
+    format!("{START}{MOUNTS}\n")
 }
 
-/// Whether a piece of the standard error has the notice.
+/// The reason that a notice gives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopCause {
+    /// The next run has another program, and perhaps another device.
+    Program,
+    /// The next run has the same device and programs, so its first lines differ only by chance.
+    Mounts,
+}
+
+/// The reason in the notice, if a piece of the standard error has one.
 #[must_use]
-pub fn is_in(stderr: &[u8]) -> bool {
-    rc_node_base::text::mentions(stderr, START.as_bytes())
+pub fn cause_in(stderr: &[u8]) -> Option<StopCause> {
+    let has = |text: &str| rc_node_base::text::mentions(stderr, text.as_bytes());
+    has(START).then(|| if has(MOUNTS) { StopCause::Mounts } else { StopCause::Program })
 }

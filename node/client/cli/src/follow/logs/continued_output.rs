@@ -16,14 +16,20 @@ const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
 /// A line, or the beginning of one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct LineSummary {
-    hash: u64,
-    bytes: u32,
-    words: u16,
-    is_in_word: bool,
+pub(super) struct LineSummary {
+    pub(super) hash: u64,
+    pub(super) bytes: u32,
+    pub(super) words: u16,
+    pub(super) is_in_word: bool,
 }
 
 impl LineSummary {
+    /// Summarises the first line of a text.
+    pub(super) fn of(text: &[u8]) -> Self {
+        let mut line = Self::default();
+        text.iter().find_map(|byte| line.push(*byte)).unwrap_or(line)
+    }
+
     /// Adds a byte. Returns the line if the byte ends it, and begins the next one.
     fn push(&mut self, byte: u8) -> Option<Self> {
         if byte == b'\n' {
@@ -42,8 +48,8 @@ impl LineSummary {
 /// The lines that the user has.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ShownLines {
-    ended: Vec<LineSummary>,
-    open: LineSummary,
+    pub(super) ended: Vec<LineSummary>,
+    pub(super) open: LineSummary,
     bytes: u64,
 }
 

@@ -3,13 +3,15 @@
 //! A later run is held back until it has written as much as was shown. If both are equal, it continues from there.
 //! Otherwise it is shown from its beginning, because no run has made the start of one output with the rest of another.
 //! The exception is a run that was stopped before a missing program: its output is [continued](super::continued_output),
-//! and never shown again.
+//! and never shown again. So is that of a run that was [stopped for a mount](super::repeated_run).
 
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 
+use rc_node_model::command::stop_notice::StopCause;
 use tempfile::SpooledTempFile;
 
 use super::continued_output::{ContinuingRun, ShownLines};
+use super::repeated_run::RepeatedRun;
 
 /// So much output stays in memory. A run that differs within it is shown at once.
 const HEAD_BYTES: usize = 1 << 20;
@@ -22,6 +24,7 @@ pub(super) struct ShownOutput {
     held: Option<HeldRun>,
     lines: ShownLines,
     continuing: Option<ContinuingRun>,
+    repeated: Option<RepeatedRun>,
     /// The current run must continue the output, and is not shown otherwise.
     is_continued: bool,
     /// It has differed from output that is too long for a comparison of lines.
@@ -38,21 +41,23 @@ struct HeldRun {
 impl ShownOutput {
     /// Begins a run that may repeat the shown output.
     pub(super) fn expect_again(&mut self) {
-        if self.is_incomplete() {
-            return self.expect_continuation();
-        }
-        self.begin_run(false);
+        self.begin_run(self.is_incomplete());
     }
 
     /// Begins a run that continues the shown output.
-    pub(super) fn expect_continuation(&mut self) {
-        self.begin_run(true);
+    pub(super) fn expect_continuation(&mut self, cause: StopCause) {
+        self.begin_run(cause == StopCause::Program);
+        if cause == StopCause::Mounts && self.lines.is_complete() {
+            self.held = None;
+            self.repeated = Some(RepeatedRun::new(self.lines.clone()));
+        }
     }
 
     fn begin_run(&mut self, is_continued: bool) {
         self.is_continued = is_continued;
         self.is_dropped = false;
         self.continuing = None;
+        self.repeated = None;
         self.held = None;
 
         if is_continued && self.lines.is_complete() {
@@ -73,6 +78,7 @@ impl ShownOutput {
     /// Whether the current run has continued the output, but had printed some of its lines differently.
     pub(super) fn is_mixed(&self) -> bool {
         self.continuing.as_ref().is_some_and(|run| run.fits() && run.has_replaced_lines())
+            || self.repeated.as_ref().is_some_and(RepeatedRun::has_differed)
     }
 
     /// Takes the next output, and prints the part that is due. Fails if held output cannot be read back.
@@ -80,6 +86,12 @@ impl ShownOutput {
         if let Some(run) = &mut self.continuing {
             let unseen = run.unseen(bytes);
             self.show(unseen, print);
+            return Ok(());
+        }
+
+        if let Some(run) = &mut self.repeated {
+            let unseen = run.unseen(bytes);
+            self.show(&unseen, print);
             return Ok(());
         }
 
@@ -98,6 +110,9 @@ impl ShownOutput {
 
     /// Ends the last run. If it was shorter, it is shown unless the user is known to have it.
     pub(super) fn finish(&mut self, print: &mut impl FnMut(&[u8])) -> io::Result<()> {
+        if let Some(rest) = self.repeated.as_mut().map(RepeatedRun::finish) {
+            self.show(&rest, print);
+        }
         if self.is_continued {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use rc_node_base::locks::locked;
-use rc_node_guess::errors::paths::{refused_by_git, reports_mount_error};
+use rc_node_guess::errors::paths::{refused_by_git, report_of_taken_path, reports_mount_error};
 use rc_node_handler::OutputStream;
 
 use super::MountLesson;
@@ -32,6 +32,8 @@ pub(super) struct LessonFinder {
     next_search: Mutex<Instant>,
     /// Since when the folder is known to be emptied.
     emptied_at: Mutex<Option<Instant>>,
+    /// When the command has last reported that the path of a mount is taken.
+    blamed_at: Mutex<Option<Instant>>,
     /// The lesson for which the attempt was stopped.
     early_lesson: OnceLock<MountLesson>,
 }
@@ -45,6 +47,7 @@ impl LessonFinder {
             files,
             next_search: Mutex::new(Instant::now()),
             emptied_at: Mutex::default(),
+            blamed_at: Mutex::default(),
             early_lesson: OnceLock::new(),
         }
     }
@@ -104,6 +107,18 @@ impl LessonFinder {
         }
     }
 
+    /// Whether this piece, or a recent one, reports a mount in the command's way. If the command fails now, it runs again,
+    /// and its words about that failure are wrong.
+    fn is_mount_blamed(&self, piece: &str) -> bool {
+        let mut blamed_at = locked(&self.blamed_at);
+        if let Some(report) = report_of_taken_path(piece)
+            && self.watcher.mounts().iter().any(|mount| !mount.is_unmounted && mount.is_blamed_by(report, true))
+        {
+            *blamed_at = Some(Instant::now());
+        }
+        blamed_at.is_some_and(|time| time.elapsed() < DOUBT_TIME)
+    }
+
     /// Whether git has refused a path through `~/FOLDER`, because the command has started at the folder's other path.
     fn has_git_refused_folder(&self, stderr: &str) -> bool {
         let mounts = self.watcher.mounts();
@@ -121,6 +136,6 @@ impl RunJudge for LessonFinder {
             return RunVerdict::Spoiled;
         }
 
-        by_losses
+        if self.is_mount_blamed(piece) && !is_urgent { RunVerdict::Undecided } else { by_losses }
     }
 }
