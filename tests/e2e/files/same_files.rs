@@ -94,6 +94,39 @@ fn a_file_with_hard_links_gets_the_lines_that_a_local_shell_adds() {
 }
 
 #[test]
+fn a_command_with_several_names_of_a_file_has_one_file() {
+    let desk = NodeWithWorkDir::new();
+    let prepare = "echo 0 > a; ln a b; ln -s a c; for n in $(seq 40); do ln a n$n; done";
+    let look = "for name in a b c n1; do test -e $name || continue; test $name -ef n1 && echo same; cat $name; done";
+    let each = |change: &str| format!("for name in {{}}; do {change}; done");
+    let cases = [
+        (each("echo x >> $name"), "a b"),
+        (each("echo x >> $name"), "a c"),
+        (each("echo x >> $name"), "$(seq -f n%g 40)"),
+        (each("wc -l < $name >> count; cat count >> $name"), "a b"),
+        (each("seq 2 > $name"), "a b"),
+        (each("sed -i s/0/1/ $name"), "a b"),
+        (each("sed -i s/0/1/ $name; break"), "a b"),
+        (each("sed -i s/0/1/ $name; break"), "a c"),
+    ];
+
+    for (number, (line, names)) in cases.iter().enumerate() {
+        let run = |client: &str, script: &str| {
+            desk.run(&format!("mkdir {number}{client}; cd {number}{client}; {prepare}; {script}; {look}"))
+        };
+        let typed = line.replace("{}", names);
+        let local = run("sh", &typed);
+        assert_eq!(run("map", &format!("rc-node map -N40 '{line}' {names}")), local, "{typed}");
+        assert_eq!(run("here", &format!("rc-node map --here -N40 '{line}' {names}")), local, "{typed}");
+
+        if let Some((one, other)) = names.split_once(' ').filter(|_| !names.contains('$')) {
+            let exec = format!("rc-node exec --in {one} --in {other} --out {one} --out {other} -- sh -c '{typed}'");
+            assert_eq!(run("exec", &exec), local, "{typed}");
+        }
+    }
+}
+
+#[test]
 fn watch_does_not_take_its_own_change_of_a_hard_link_for_a_new_file() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir in; echo 0 > in/a; ln in/a in/b");

@@ -21,7 +21,7 @@ pub use device_path::DevicePath;
 pub use error::MapError;
 pub use naming::{input_name, path_and_name};
 pub(crate) use sent::sent_files;
-pub use sent::{NO_HASH, SentFile, list_files, stand_in};
+pub use sent::{NO_HASH, SentFile, find_twins, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs, data_origin};
 
 use rc_node_base::file_details::out_pattern;

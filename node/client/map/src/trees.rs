@@ -122,7 +122,8 @@ impl JobInputs {
         // Only a link has no mode.
         let details = FileDetails { mode, linked: mode.is_none(), ..FileDetails::default() };
         let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
-        let sent = SentFile { name: BytePath(path_bytes(&path)), blob, executable, details, tree_bytes: None };
+        let name = BytePath(path_bytes(&path));
+        let sent = SentFile { name, blob, executable, details, tree_bytes: None, has_twin: false };
 
         // No file has the default stamp, so a file that differs from the sent copy always counts as changed.
         let before = if is_as_sent { now } else { FileSnapshot { stamp: Some(ShortHash::default()), writer: None } };

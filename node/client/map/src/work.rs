@@ -146,6 +146,8 @@ pub struct FileCommand {
 #[derive(Debug, Default)]
 pub(crate) struct JobFiles {
     pub(crate) sent: Vec<SentFile>,
+    /// The further names of local files that are sent under several names.
+    pub(crate) twins: Vec<FileLink>,
     pub(crate) data: Vec<DataEntry>,
     pub(crate) data_origins: Vec<FileLink>,
     pub(crate) folder: Option<FolderOrigin>,
@@ -321,7 +323,8 @@ pub fn task_name(files: &str) -> Option<String> {
 
 /// A file without content, for checking a request.
 fn placeholder_file(name: BytePath) -> SentFile {
-    SentFile { name, blob: NO_HASH.to_owned(), executable: false, details: FileDetails::default(), tree_bytes: None }
+    let details = FileDetails::default();
+    SentFile { name, blob: NO_HASH.to_owned(), executable: false, details, tree_bytes: None, has_twin: false }
 }
 
 impl FileCommand {
@@ -476,8 +479,10 @@ impl FileCommand {
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, &files.sent, layout.directories(), is_keyed);
 
-        if (files.hints != FolderHints::default() || !files.data_origins.is_empty()) && !self.watches {
+        let has_links = !files.data_origins.is_empty() || !files.twins.is_empty();
+        if (files.hints != FolderHints::default() || has_links) && !self.watches {
             let mut details = payload.details();
+            details.twins.clone_from(&files.twins);
             details.data_origins.clone_from(&files.data_origins);
             details.folder.clone_from(&files.hints);
             payload.set_details(&details);

@@ -127,6 +127,9 @@ pub struct InputDetails {
     /// Symbolic links to create, which come from the result of another command.
     #[serde(skip_serializing_if = "is_default")]
     pub links: Vec<FileLink>,
+    /// The inputs that are the same file of the submitter as an earlier input, each with that input as its target.
+    #[serde(skip_serializing_if = "is_default")]
+    pub twins: Vec<FileLink>,
     /// The entries of `data` that the user has named by absolute paths, each with that path as its target.
     #[serde(skip_serializing_if = "is_default")]
     pub data_origins: Vec<FileLink>,

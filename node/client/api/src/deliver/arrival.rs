@@ -76,7 +76,16 @@ impl FetchedFile {
         let is_from_older_device = self.device_mode.is_none();
         let was_made_executable = !sent.executable && self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
         let looks_unchanged = is_from_older_device && self.content.blob == sent.blob && !was_made_executable;
-        self.is_unchanged || looks_unchanged
+        self.is_unchanged || looks_unchanged || (sent.has_twin && self.equals(sent))
+    }
+
+    /// A device also returns a file of which the command has only removed, moved or replaced another name.
+    fn equals(&self, sent: &SentFile) -> bool {
+        self.content.blob == sent.blob
+            && !self.is_replaced
+            // The device makes each file readable for its owner.
+            && self.device_mode == sent.details.mode.map(|mode| mode | 0o400)
+            && self.device_date_ns == sent.details.modified_ns
     }
 
     /// Whether the result is only the side effect of a query: it belongs to a database that is open locally, and changes

@@ -65,5 +65,5 @@ fn sent_file(name: BytePath, entry: TreeEntry, dir: &Path) -> SentFile {
 
     let details = FileDetails { mode, modified_ns: entry.modified_ns, ..FileDetails::default() };
     let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
-    SentFile { name, blob, executable, details, tree_bytes: None }
+    SentFile { name, blob, executable, details, tree_bytes: None, has_twin: false }
 }

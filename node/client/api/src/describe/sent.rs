@@ -3,9 +3,10 @@
 //! The payload's field `in` lists them. Their modes, dates and other *details* go into a variable in `env`.
 
 use crate::system;
-use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
+use rc_node_base::file_details::{BytePath, FileDetails, FileLink, InputDetails, MODE_BITS, to_nanoseconds};
 use rc_node_model::command::payload::{CommandFile, CommandPayload};
 use serde_json::value::RawValue;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::path::Path;
 
@@ -27,6 +28,9 @@ pub struct SentFile {
     pub details: FileDetails,
     /// For a directory, the total length of its blobs. `None` marks a single file.
     pub tree_bytes: Option<u64>,
+    /// The command gets the same local file under another name, too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_twin: bool,
 }
 
 impl SentFile {
@@ -39,20 +43,50 @@ impl SentFile {
             linked: path.is_symlink() || system::has_other_names(metadata),
         };
         let executable = system::is_executable(metadata);
-        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable, details, tree_bytes: None }
+        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable, details, tree_bytes: None, has_twin: false }
     }
 
     /// A directory before it is uploaded.
     pub fn directory(name: Vec<u8>) -> Self {
         let blob = NO_HASH.to_owned();
         let details = FileDetails::default();
-        Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0) }
+        Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0), has_twin: false }
     }
 
     /// Its path, if `in` can hold it.
     pub fn listed_name(&self) -> Option<&str> {
         std::str::from_utf8(&self.name.0).ok().filter(|name| name.len() <= PATH_BYTES_MAX)
     }
+}
+
+/// Finds the sent files whose local paths lead to one file. Marks them, and returns the value of [`InputDetails::twins`].
+/// A path that is sent under two names gives two copies, so it has no twins.
+pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
+    let mut by_file = BTreeMap::<_, Vec<usize>>::new();
+    for (at, (path, sent)) in files.iter().enumerate().filter(|_| files.len() > 1) {
+        if let Some(id) = system::id_of(path).filter(|_| sent.tree_bytes.is_none()) {
+            by_file.entry((id, sent.blob.clone())).or_default().push(at);
+        }
+    }
+
+    let mut twins = Vec::new();
+    for names in by_file.into_values().filter(|names| names.len() > 1) {
+        if BTreeSet::from_iter(names.iter().map(|at| files[*at].0)).len() < names.len() {
+            continue;
+        }
+
+        let first = files[names[0]].1.name.clone();
+        for at in names {
+            let sent = &mut *files[at].1;
+            sent.has_twin = true;
+            if sent.name != first {
+                twins.push(FileLink { path: sent.name.clone(), target: first.clone(), hard: true });
+            }
+        }
+    }
+    // The order of inodes must not change the request.
+    twins.sort_unstable_by(|one, other| one.path.cmp(&other.path));
+    twins
 }
 
 /// A substitute name for the file at this index of `in`, if `in` cannot hold its path. The real path is in the details.
@@ -67,16 +101,19 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
     let payload = CommandPayload::decode(payload.get().as_bytes());
     // In a flow, an entry may be a placeholder.
     let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
-    let details = payload.details().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
+    let InputDetails { files: details, twins, .. } = payload.details();
+    let details = details.into_iter().chain(std::iter::repeat_with(FileDetails::default));
 
     let mut sent = Vec::new();
     for (entry, details) in entries.into_iter().zip(details) {
         let Ok(CommandFile { path, blob, executable, directory, bytes }) = serde_json::from_value(entry) else {
             continue;
         };
+        let name = details.path.clone().unwrap_or(BytePath(path.into_bytes()));
         sent.push(SentFile {
             tree_bytes: (directory == Some(true)).then(|| bytes.unwrap_or(0)),
-            name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
+            has_twin: twins.iter().any(|twin| twin.path == name || twin.target == name),
+            name,
             blob,
             executable: executable.unwrap_or(false),
             details,

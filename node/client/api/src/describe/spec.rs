@@ -3,7 +3,7 @@
 use super::guess::{InputNaming, named_directories};
 use super::input::without_data;
 use super::input::{InputSource, NamedInput, resolved};
-use super::sent::list_files;
+use super::sent::{find_twins, list_files};
 use crate::error::FilesError;
 use crate::prepare::{InputKey, InputStager};
 use crate::system::path_bytes;
@@ -379,7 +379,10 @@ impl CommandSpec {
             payload.out.set(self.outs.clone());
         }
 
-        let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        let mut sent: Vec<_> =
+            self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        let local = self.ins.iter().zip(&mut sent).filter_map(|(input, sent)| Some((input.source.path()?, sent)));
+        let twins = find_twins(local.collect());
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
         if let Some(folder) = self.folder_input() {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
@@ -394,6 +397,9 @@ impl CommandSpec {
         if has_results || !sent.is_empty() {
             let directories = if has_results { named_directories(payload, &single, &self.here) } else { Vec::new() };
             list_files(payload, &sent, directories, is_keyed);
+        }
+        if !twins.is_empty() && !is_keyed {
+            payload.set_details(&InputDetails { twins, ..payload.details() });
         }
 
         // `nest` has moved the command into a subdirectory of the work directory. That has to exist even without results,

@@ -15,10 +15,10 @@ use crate::subject::CommandSubject;
 use crate::system::{open_current, path_bytes};
 use crate::trees::{JobInputs, PlacedTree};
 use crate::work::{JobFiles, MapContext};
-use rc_node_base::file_details::SINGLE_FILES_MAX;
+use rc_node_base::file_details::{FileLink, SINGLE_FILES_MAX};
 use rc_node_client::ShortHash;
 use rc_node_client::describe::template::FileAccess;
-use rc_node_client::describe::{SentFile, as_data, data_origin};
+use rc_node_client::describe::{SentFile, as_data, data_origin, find_twins};
 use rc_node_model::command::inline_files::{InlineInputs, InlineRoom};
 use rc_node_model::command::payload::CommandFile;
 use rc_node_model::problem::ErrorCode;
@@ -121,12 +121,28 @@ impl MapJob<'_> {
             )));
         }
 
+        files.twins = self.twins();
         files.hidden = self.paths_to_hide();
         self.inputs.hidden.clone_from(&files.hidden);
         files.following = self.work.following.borrow().get(&self.number).copied().unwrap_or_default();
         self.sent_software.clone_from(&*self.work.software.lock().await);
         files.software.clone_from(&self.sent_software);
         Ok(files)
+    }
+
+    /// Finds the files that are one local file, among the command's own files and those that each command names. The target
+    /// of `mv {} out/` stays a copy, because `mv` refuses to move a file onto itself.
+    fn twins(&mut self) -> Vec<FileLink> {
+        let mut files = Vec::new();
+        for GivenFile { named, sent, .. } in &mut self.given {
+            let is_wanted = named.is_common || self.layout.own_index(&named.path).is_some();
+            // A file that went along inside a directory has no name of its own on the device.
+            if let Some(sent) = sent.as_mut().filter(|sent| is_wanted && sent.name.0 == self.layout.there(&named.path))
+            {
+                files.push((named.local_path().as_path(), sent));
+            }
+        }
+        find_twins(files)
     }
 
     /// Whether the command names too many files to send them singly.

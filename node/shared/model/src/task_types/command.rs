@@ -119,6 +119,8 @@ pub struct CheckedCommand {
     pub directories: Vec<(PathBuf, Option<u32>)>,
     /// Symbolic links to make in it, with their targets.
     pub links: Vec<(PathBuf, Vec<u8>)>,
+    /// Inputs to make hard links of other inputs, with those.
+    pub twins: Vec<(PathBuf, PathBuf)>,
     /// The submitter's umask.
     pub umask: Option<u32>,
     /// The packages that it needs; empty for most commands.
@@ -238,6 +240,8 @@ impl CheckedCommand {
 
         let links = details.links.into_iter().map(|link| Some((path_below(&link.path.0)?, link.target.0)));
         let links = links.collect::<Option<_>>().ok_or_else(outside)?;
+        let twins = details.twins.iter().map(|link| path_below(&link.path.0).zip(path_below(&link.target.0)));
+        let twins = twins.collect::<Option<_>>().ok_or_else(outside)?;
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
         for (field, entries) in [("argv", argv.len()), ("env", env.len())] {
             if entries > ENTRIES_MAX {
@@ -278,6 +282,7 @@ impl CheckedCommand {
             input_archive: archive.transpose()?,
             directories,
             links,
+            twins,
             umask: details.umask,
             software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,

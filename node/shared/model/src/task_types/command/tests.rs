@@ -53,6 +53,7 @@ fn both_forms_are_read() {
         input_archive: None,
         directories: Vec::new(),
         links: Vec::new(),
+        twins: Vec::new(),
         umask: None,
         software: SoftwareRequest::default(),
         addition: None,

@@ -1,6 +1,7 @@
 //! Copies files into a command's work directory before it starts, and tells afterwards what it has done to them.
 
 mod folder_state;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -47,7 +48,7 @@ pub(crate) struct CopiedInput {
     /// The mode that it came with, if that is known.
     mode: Option<u32>,
     /// While the file is open, no new one gets its inode.
-    _open: Option<File>,
+    open: Option<File>,
     /// Its type, if it came with a directory.
     pub(crate) in_tree: Option<FileKind>,
     /// Whether the file came with the folder of `--here`.
@@ -56,7 +57,7 @@ pub(crate) struct CopiedInput {
 
 impl CopiedInput {
     const fn single(mark: FileStatus, mode: Option<u32>) -> Self {
-        Self { blob: None, is_inline: false, mark, mode, _open: None, in_tree: None, is_of_folder: false }
+        Self { blob: None, is_inline: false, mark, mode, open: None, in_tree: None, is_of_folder: false }
     }
 
     fn of_tree(mark: FileStatus) -> Self {
@@ -163,7 +164,8 @@ pub(crate) async fn copy_inputs(
     inputs.skips_unchanged = payload.skips_unchanged || payload.folder.is_some();
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
-    let locked = if has_trees || !data.is_empty() || !payload.links.is_empty() { user } else { None };
+    let has_links = !payload.links.is_empty() || !payload.twins.is_empty();
+    let locked = if has_trees || !data.is_empty() || has_links { user } else { None };
     locked.map_or(Ok(()), |_| system::take_back(work)).map_err(not_copied)?;
     let mut trees = payload.input_trees.clone();
     if let Some(folder) = &payload.folder {
@@ -229,6 +231,7 @@ pub(crate) async fn copy_inputs(
 
     inputs.secret_files.extend(payload.secrets.iter().filter_map(|secret| secret.file.clone()));
     inputs.secret_files.iter().for_each(|path| drop(inputs.files.remove(path)));
+    inputs.link_twins(&payload.twins).map_err(not_copied)?;
     system::hand_over(work, locked).map_err(not_copied)?;
     Ok(inputs)
 }
@@ -461,7 +464,7 @@ impl WorkDirSnapshot {
             is_inline: input.inline.is_some(),
             mark: copied.mark,
             mode: copied.mode,
-            _open: open,
+            open,
             in_tree: None,
             is_of_folder: false,
         };
