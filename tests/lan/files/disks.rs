@@ -283,3 +283,34 @@ fn a_command_with_a_wider_grant_runs_but_cannot_fill_the_mount_point() {
         nas.run(&format!("rc-node exec --allowed-path {MEDIA} {WRITES} -- touch {USB}/kept"));
     });
 }
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_task_with_a_wider_grant_names_the_absent_disk_although_it_succeeds() {
+    on_each_nas(PLUG, &[MEDIA], |nas| {
+        let grant = format!("--allowed-path {MEDIA}");
+        assert_eq!(nas.run(&format!("rc-node exec {grant} -- ls {USB}/film 2>&1")), format!("{USB}/film"));
+        assert!(nas.eject());
+
+        for line in [
+            &format!("exec {grant} -- ls {USB}"),
+            "show last",
+            "logs last",
+            &format!("exec --allow-filesystem -- ls {USB}"),
+            &format!("map {grant} 'ls {USB}; : {{}}' ::: 1"),
+        ] {
+            let said = nas.host().say(&format!("rc-node {line}"));
+            assert_eq!(said.code, 0, "{line}: {said:?}");
+            assert_absent(&said);
+        }
+        // The second call finds the process of the first.
+        for _ in 0..2 {
+            assert_absent(&nas.call_warm(MEDIA));
+        }
+
+        nas.run(&format!("rc-node schedule add backup @yearly {grant} -- ls {USB}; rc-node schedule run backup"));
+        nas.prints_soon("rc-node logs $(rc-node schedule history backup -o id)", "usb is not mounted");
+        nas.run(&format!("rc-node serve add films {grant} -- sleep 999"));
+        nas.prints_soon("rc-node serve logs films", "usb is not mounted");
+    });
+}

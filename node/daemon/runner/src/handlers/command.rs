@@ -437,6 +437,7 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         let view_mounts = inputs.view.clone().map(|view| view.mount_into_folder(&mut inputs));
 
+        let absent_disks = self.name_absent_disks(ctx, &payload, &[]);
         let kills = diagnosis::memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
@@ -472,9 +473,8 @@ impl CommandHandler {
             }
         };
 
-        if ended.as_ref().is_ok_and(|end| end.exit.code() != 0) {
-            self.name_absent_disks(ctx, &payload);
-        }
+        // Below sandbox level 2, a disk can be ejected while the command runs.
+        self.name_absent_disks(ctx, &payload, &absent_disks);
 
         #[cfg(unix)]
         confinement::agent::share_stored_files(ctx, &payload);

@@ -51,6 +51,16 @@ impl AbsentDisk {
         let record = self.note.as_ref().map_or("any line for it in /etc/fstab".into(), |note| note.to_string_lossy());
         format!("mount it; if it is an ordinary folder now, delete {record}")
     }
+
+    /// The line for the error output of a command that finds an empty directory in place of the disk.
+    pub fn notice(&self) -> String {
+        format!("rc-node: {self}; {}\n", self.hint())
+    }
+
+    /// The lines of a command's error output that are such notices.
+    pub fn notices_in(stderr: &str) -> impl Iterator<Item = &str> {
+        stderr.lines().filter(|line| line.starts_with("rc-node: the disk at ") && line.contains(" is not mounted; "))
+    }
 }
 
 fn id_of(path: &Path) -> Option<FileId> {

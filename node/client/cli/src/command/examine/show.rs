@@ -1,15 +1,18 @@
 //! `show`: prints a job, or a task and its attempts.
 
 use crate::args::{IdArgs, TaskSelection};
+use crate::client::ApiClient;
+use crate::deliver::task_result::command_output;
 use crate::error::{CliError, ExitKind};
 use crate::flow;
 use crate::follow::job;
 use crate::follow::task::waits_for_device;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
+use rc_node_base::disks::known_disks::AbsentDisk;
 use rc_node_client::resolve::JobIntent;
 use rc_node_model::api::{AttemptView, OpenAttempt, TaskDetail};
-use rc_node_model::routes::{FLOW, TASK};
+use rc_node_model::routes::{FLOW, RESULT, TASK};
 use rc_scheduler::Status;
 use serde::Serialize;
 
@@ -41,9 +44,20 @@ pub(crate) async fn show(paths: &NodePaths, args: IdArgs) -> Result<u8, CliError
                 &crate::deliver::kept_work_dir::summary(&mut session.client, &task.task_id).await.unwrap_or_default(),
                 2,
             )?;
+            output.prose(&absent_disks(&mut session.client, &task).await.unwrap_or_default(), 2)?;
         }
     }
     Ok(ExitKind::Ok.code())
+}
+
+/// The notices in a command's result about disks that were not mounted.
+async fn absent_disks(client: &mut ApiClient, task: &TaskDetail) -> Option<String> {
+    task.status().filter(|status| status.is_terminal())?;
+    let output = command_output(&client.call(RESULT.of(&task.task_id)).await.ok()?)?;
+
+    let stderr = String::from_utf8_lossy(output.stderr());
+    let notices = AbsentDisk::notices_in(&stderr).map(|line| line.trim_start_matches("rc-node: "));
+    Some(notices.flat_map(|notice| ["\n", notice, "\n"]).collect())
 }
 
 /// An attempt, with what its record alone does not tell.

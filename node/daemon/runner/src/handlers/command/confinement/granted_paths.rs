@@ -140,14 +140,23 @@ impl CommandHandler {
         absent.into_iter().map(|disk| (disk.point, PathGuard::ReadOnly)).collect()
     }
 
-    /// Adds the absent disks below its paths to the output of a command that has failed. An agent names them itself.
-    pub(crate) fn name_absent_disks(&self, ctx: &TaskContext, payload: &CheckedCommand) {
+    /// Adds the absent disks below a command's paths to its output, except for those that are `named` already. Returns
+    /// their mount points. An agent names them itself.
+    pub(crate) fn name_absent_disks(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        named: &[PathBuf],
+    ) -> Vec<PathBuf> {
         if payload.agent.is_some() {
-            return;
+            return Vec::new();
         }
-        for disk in self.command_paths(ctx, payload).unwrap_or_default().absent_disks {
-            ctx.output(OutputStream::Stderr, format!("rc-node: {disk}; {}\n", disk.hint()).as_bytes());
+
+        let absent = self.command_paths(ctx, payload).unwrap_or_default().absent_disks;
+        for disk in absent.iter().filter(|disk| !named.contains(&disk.point)) {
+            ctx.output(OutputStream::Stderr, disk.notice().as_bytes());
         }
+        absent.into_iter().map(|disk| disk.point).collect()
     }
 
     /// All paths at which a command finds its granted directories.

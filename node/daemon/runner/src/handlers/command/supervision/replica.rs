@@ -212,6 +212,8 @@ impl CommandHandler {
     /// Runs the program until it ends, or has been stopped for the reason that is returned.
     async fn run_once(&self, run: &ReplicaRun<'_>) -> Result<(CommandEnd, Option<ReplicaStop>), TaskError> {
         let ReplicaRun { ctx, payload, inputs, given, replica, service, sandbox, options } = run;
+        self.name_absent_disks(ctx, payload, &[]);
+
         let declared = service.as_ref().and_then(|service| service.port);
         let has_own_network = ctx.limits().sandbox.allow_network != Some(true);
         let port = declared.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();

@@ -145,6 +145,8 @@ impl CommandHandler {
         payload: CheckedCommand,
         umask: u32,
     ) -> Result<Value, TaskError> {
+        self.name_absent_disks(ctx, &payload, &[]);
+
         let pool = &task.settings.pool;
         let kills = SystemKills::now();
         let (process, outcome) = loop {
