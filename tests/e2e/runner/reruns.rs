@@ -135,6 +135,55 @@ fn a_missing_program_is_noticed_when_it_is_started() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2 and awk"]
+fn a_program_that_no_device_has_gives_no_empty_result() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let mine = format!("{}/mine", programs.path().display());
+    let map = |line: &str| {
+        place.ok(&format!("rm -f a.out; echo 1 > a.in; cat > line <<'END'\n{line}\nEND"));
+        place.run(&format!("PATH=$PATH:{mine} rc-node map \"$(cat line)\" a.in && cat a.out"))
+    };
+
+    for line in [
+        "env fancy {} | sort > {.}.out",
+        "timeout 9 fancy {} | cat > {.}.out",
+        r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
+        "p=/usr/bin/fancy; $p {} | sort > {.}.out",
+        "env /opt/none/fancy {} | sort > {.}.out",
+    ] {
+        let said = map(line);
+        assert!(said.code == 1 && said.err.contains("failed: the shell cannot find `"), "{line}\n{said:?}");
+    }
+
+    // These lines do without the program.
+    for line in [
+        "cp {} {.}.out; env fancy; true",
+        "env fancy {} | grep . > {.}.out || cp {} {.}.out",
+        "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
+        "env nowhere | cat {} - > {.}.out",
+    ] {
+        let said = map(line);
+        assert_eq!((said.code, &*said.out), (0, "1\n"), "{line}\n{said:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_program_that_awk_starts_goes_along_once_it_was_missed() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = crate::trio::device(&dir, "attic", &["--allow", "command,software"]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+
+    let place = Workplace::new(&node);
+    place.ok(r"mkdir mine; printf '#!/bin/sh\necho fancy\n' > mine/fancy; chmod +x mine/fancy; echo 1 > a.in");
+    place.ok(r#"echo '{ system("fancy") }' > each.awk"#);
+    let map = "PATH=$PATH:$PWD/mine rc-node map 'awk -f each.awk {} > {.}.out' a.in; cat a.out";
+    assert_eq!(place.ok(map), "fancy\n");
+}
+
+#[test]
 #[ignore = "needs sandbox level 2"]
 fn a_command_is_passed_on_only_to_a_free_device() {
     let (trio, _programs) = unequal();

@@ -117,8 +117,10 @@ pub struct RerunOptions {
     pub others: Vec<OtherDevice>,
     /// Some other devices that could run the task if they had its volume.
     pub other_homes: Vec<DeviceId>,
-    /// For a command that may get placeholders: the device on which it was submitted.
+    /// The device on which it was submitted.
     pub submitter: Option<DeviceId>,
+    /// It is a command for which placeholders may be of use.
+    pub may_get_placeholders: bool,
     /// The version of that device's list of programs, if the task names it.
     pub programs_version: Option<u64>,
     /// Identifies the task's job, or else the task.

@@ -117,7 +117,8 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
         others,
         other_homes,
-        submitter: if may_get_placeholders { submitter } else { None },
+        submitter,
+        may_get_placeholders,
         programs_version: TaskMetadata::programs_version(spec),
         job: job.unwrap_or_else(|| short_hash(&start.task.0)),
         ..RerunOptions::default()

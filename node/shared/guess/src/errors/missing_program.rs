@@ -15,7 +15,7 @@ const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", "e
 const NOT_FOUND_ON_WINDOWS: i32 = 9009;
 
 /// The program that `env` has not found, most often for the first line of a script.
-fn reported_by_env(line: &str) -> Option<&str> {
+pub fn reported_by_env(line: &str) -> Option<&str> {
     let (env, program) = line.strip_suffix(": No such file or directory")?.split_once(": ")?;
     let program = program.trim_matches(['\'', '‘', '’']);
     (env.rsplit('/').next() == Some("env") && !program.contains(['\\', '\r'])).then_some(program)

@@ -9,3 +9,4 @@ pub(super) mod missing;
 pub(super) mod placeholders;
 pub(super) mod surroundings;
 pub(super) mod unequipped;
+pub(super) mod unstarted;

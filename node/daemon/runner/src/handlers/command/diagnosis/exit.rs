@@ -30,6 +30,8 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) stderr: &'a str,
     /// The text of the scripts for which a shell has reported a missing program.
     pub(crate) scripts: &'a str,
+    /// The program for lack of which the result of a successful command is wrong.
+    pub(crate) unstarted: Option<&'a str>,
     /// Whether the system has killed any process for memory meanwhile; `None` if it does not say.
     pub(crate) has_system_killed: Option<bool>,
     /// The command's memory fell at the moment of such a kill.
@@ -104,7 +106,9 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     if code != 0 && surroundings::lacks_instruction(code, stderr) {
         return suspicion(surroundings::OLD_CPU);
     }
-    if let Some(program) = missing_program::lacked(facts.argv, facts.scripts, code, stderr) {
+    if let Some(program) =
+        missing_program::lacked(facts.argv, facts.scripts, code, stderr).or(facts.unstarted.map(Some))
+    {
         let cause = Some(if code == 0 { RerunCause::MissingInPipeline } else { RerunCause::MissingProgram });
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
             return failure(cause, exited());
@@ -152,6 +156,7 @@ mod tests {
                     stdout: "",
                     stderr,
                     scripts: "",
+                    unstarted: None,
                     has_system_killed,
                     was_hit: false,
                     peak_bytes: VICTIM_BYTES_MIN,

@@ -443,5 +443,6 @@ pub(crate) fn may_get_placeholders(ctx: &TaskContext, command: &CheckedCommand) 
     let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
     let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");
     let is_excluded = cfg!(windows) || keeps_state || has_own_path || ctx.settings().scope.has_old_layout;
-    !is_excluded && command.may_move() && ctx.settings().reruns.submitter.is_some()
+    let reruns = &ctx.settings().reruns;
+    !is_excluded && command.may_move() && reruns.may_get_placeholders && reruns.submitter.is_some()
 }

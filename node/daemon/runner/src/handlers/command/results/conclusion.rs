@@ -127,6 +127,12 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
+        let mut unstarted = None;
+        // With `--with local`, the user's shell lacks the same programs.
+        if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
+            unstarted = self.unstarted_program(ctx, (&payload, &inputs), &result).await;
+        }
+
         let stdout = &result.output.stdout;
         let stderr = &result.output.stderr;
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
@@ -139,6 +145,7 @@ impl CommandHandler {
             stdout,
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
+            unstarted: unstarted.as_deref(),
             has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
             was_hit: ended.was_hit,
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),

@@ -1,0 +1,62 @@
+//! Notices that a command has succeeded with empty files, because it could not start a program of the user's shell.
+//!
+//! `env jq . a | sort > b` exits with 0 without `jq`. A placeholder only sends the command to a device with the program, if
+//! there is one, and an absolute path finds no placeholder. A script may also do well without a program, such as a
+//! notifier. So the command fails only if all that it has written is empty.
+
+use std::collections::BTreeSet;
+
+use rc_node_guess::errors::missing_program::{has_alternative, reported, reported_by_env, unfound_by_other_programs};
+use rc_node_handler::TaskContext;
+use rc_node_model::command::result::CommandResult;
+use rc_node_model::task_types::command::CheckedCommand;
+
+use super::{missing, unequipped};
+use crate::handlers::command::CommandHandler;
+use crate::handlers::command::inputs::files::WorkDirSnapshot;
+
+/// Whether a command has written files, and neither they nor its standard output have a byte.
+fn has_only_empty_files(CommandResult { output, files }: &CommandResult) -> bool {
+    let unchanged = files.details.as_ref().map_or(&[][..], |details| &details.unchanged);
+    let written = files.single().iter().filter(|file| unchanged.iter().all(|path| path.0 != file.path.as_bytes()));
+    let lengths = Vec::from_iter(written.map(|file| file.bytes));
+
+    let has_others = files.archive.is_some() || files.details.as_ref().is_some_and(|it| it.left_count > 0);
+    output.stdout.is_empty() && !has_others && !lengths.is_empty() && lengths.iter().all(|bytes| *bytes == Some(0))
+}
+
+impl CommandHandler {
+    /// The program for lack of which the files of a successful command are empty.
+    pub(crate) async fn unstarted_program(
+        &self,
+        ctx: &TaskContext,
+        (command, inputs): (&CheckedCommand, &WorkDirSnapshot),
+        result: &CommandResult,
+    ) -> Option<String> {
+        let stderr = &result.output.stderr;
+        let by_starters = stderr.lines().filter_map(|line| reported(line).or_else(|| reported_by_env(line)));
+        let programs = BTreeSet::from_iter(by_starters.chain(unfound_by_other_programs(stderr)));
+        if programs.is_empty() || !has_only_empty_files(result) {
+            return None;
+        }
+
+        let scripts = missing::input_texts(inputs, &unequipped::named_in(command, inputs).scripts);
+        for program in programs {
+            let is_optional = has_alternative(command.argv.iter().chain(&scripts), program);
+            if !is_optional && self.is_in_users_shell(ctx, program).await {
+                return Some(program.to_owned());
+            }
+        }
+        None
+    }
+
+    /// Whether the submitter's device has a program of this name. That device lists no paths.
+    async fn is_in_users_shell(&self, ctx: &TaskContext, program: &str) -> bool {
+        let reruns = &ctx.settings().reruns;
+        let Some(submitter) = reruns.submitter.filter(|_| !self.programs.has(program)) else { return false };
+        let name = program.rsplit('/').next().unwrap_or(program);
+
+        let list = self.programs.list_of(submitter, reruns.job, true).await;
+        list.of_commands.contains(name) || list.of_shell.contains(name)
+    }
+}
