@@ -166,13 +166,11 @@ fn no_line_of_an_attempt_that_has_lost_files_is_printed() {
     assert_eq!(place.ok(&exec), "row\n".repeat(20) + "True\n");
 
     let empties = "rm -r sub; for name in ~/top/app/*; do unlink $name; done; test -e job.sh && echo kept || echo gone";
-    for end in ["sleep 1", "sleep 7"] {
-        let [printed, left, said] = in_home_folder(&place, &format!("{empties}; {end}"));
-        assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{end}: {said}");
-    }
+    let [printed, left, said] = in_home_folder(&place, &format!("{empties}; sleep 1"));
+    assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{said}");
 
     // The output that has waited is not lost if the attempt counts.
-    let [printed, left, said] = in_home_folder(&place, "rm -r *; echo empty; sleep 0.5; touch new");
+    let [printed, left, said] = in_home_folder(&place, "rm -r *; echo empty; sleep 6; touch new");
     assert_eq!([printed, left], ["empty", ".env new"], "{said}");
 }
 

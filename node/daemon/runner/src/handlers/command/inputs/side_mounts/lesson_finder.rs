@@ -20,7 +20,7 @@ use crate::handlers::command::supervision::rerun_alarm::{RunJudge, RunVerdict};
 
 /// While the command runs, each search for lost files is followed by a pause of so many times its duration.
 const PAUSE_FACTOR: u32 = 10;
-/// Longest time for which output waits to see how a command goes on.
+/// Longest time for which output waits to see whether a command fails for a mount.
 const DOUBT_TIME: Duration = Duration::from_secs(5);
 
 /// Judges an attempt whose calls are watched, and which may run again.
@@ -30,8 +30,6 @@ pub(super) struct LessonFinder {
     /// The inputs, as the node sees them.
     files: Vec<PathBuf>,
     next_search: Mutex<Instant>,
-    /// Since when the folder is known to be emptied.
-    emptied_at: Mutex<Option<Instant>>,
     /// When the command has last reported that the path of a mount is taken.
     blamed_at: Mutex<Option<Instant>>,
     /// The lesson for which the attempt was stopped.
@@ -46,7 +44,6 @@ impl LessonFinder {
             starts_at_home,
             files,
             next_search: Mutex::new(Instant::now()),
-            emptied_at: Mutex::default(),
             blamed_at: Mutex::default(),
             early_lesson: OnceLock::new(),
         }
@@ -80,9 +77,7 @@ impl LessonFinder {
 
     /// Judges the run by its lost files. The pauses between searches keep a command with many files and much output fast.
     fn judge_losses(&self, is_urgent: bool) -> RunVerdict {
-        let mut emptied_at = locked(&self.emptied_at);
         if !self.any_guard(FolderGuard::might_have_spared) {
-            *emptied_at = None;
             return RunVerdict::Sound;
         }
 
@@ -99,8 +94,7 @@ impl LessonFinder {
         }
 
         // A folder that is only empty may be filled again.
-        let may_wait = !is_urgent && emptied_at.get_or_insert(began).elapsed() < DOUBT_TIME;
-        if may_wait && !self.any_guard(FolderGuard::is_clearing_out) {
+        if !is_urgent && !self.any_guard(FolderGuard::is_clearing_out) {
             RunVerdict::Undecided
         } else {
             RunVerdict::Spoiled
