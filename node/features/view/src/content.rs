@@ -12,13 +12,15 @@ use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use rc_node_base::disks::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
 use rc_scheduler::BlobHash;
 
-/// The store leaves this much of its disk to the node's log and to results.
+/// The store leaves this much of its disk to the node's log.
 const SPARE_BYTES: u64 = 4 << 20;
+/// On a disk that is nearly full, the store still keeps this much, so that the content of a request stays until it is read.
+const KEPT_BYTES_MIN: u64 = 16 << 20;
 /// A file takes at least one block of this size.
 const BLOCK_BYTES: u64 = 4096;
 /// The store evicts at least this part of its content at once, because it has to sort all of it for that.
@@ -84,6 +86,11 @@ impl ContentStore {
             }
             Mutex::new(index)
         })
+    }
+
+    /// Reads the list of the files now, so that later calls do not block for long.
+    pub(crate) fn load(&self) {
+        self.index();
     }
 
     fn path(&self, hash: BlobHash) -> PathBuf {
@@ -161,7 +168,10 @@ impl ContentStore {
         let free_bytes = file_system_space(&self.dir).map_or(u64::MAX, |(_, free)| free);
         let mut index = locked(self.index());
         let lacking_on_disk = (bytes + SPARE_BYTES).saturating_sub(free_bytes);
-        let over_limit = (index.disk_bytes + bytes).saturating_sub(self.bytes_max);
+        // Half of the room that commands may use stays theirs.
+        let usable_bytes = free_bytes.saturating_add(index.disk_bytes).saturating_sub(COMMAND_SPARE_BYTES);
+        let bytes_max = self.bytes_max.min(KEPT_BYTES_MIN.max(usable_bytes / 2));
+        let over_limit = (index.disk_bytes + bytes).saturating_sub(bytes_max);
         if lacking_on_disk > index.disk_bytes {
             return Err(io::ErrorKind::StorageFull.into());
         }

@@ -71,9 +71,10 @@ impl OfferedView {
     /// Reads the offer and the record. Blocks.
     pub(crate) fn load(hub: &HubState, id: ViewId) -> Result<Self, ViewFailure> {
         let files = ViewFiles::new(hub.settings.data_dir.clone(), id);
-        let offer = files.offer()?;
+        let mut offer = files.offer()?;
         let own_paths = locked(&hub.settings.own_paths).current();
         let mut rules = AccessRules::new(&offer.shell.home, offer.paths, own_paths);
+        rules.home().clone_into(&mut offer.shell.real_home);
 
         let record = JobRecord::default();
         for item in files.record() {
@@ -176,7 +177,7 @@ impl OfferedView {
         refused: &mut BTreeSet<PathBuf>,
     ) -> Result<(), ViewFailure> {
         let dir = self.files.dir();
-        let wanted = WantedPath::new(question.path(), grant.as_deref(), self.rules().home());
+        let wanted = WantedPath::new(question.path(), grant.as_deref(), &self.shell.real_home);
 
         if let Some(grant) = wanted.grant.clone().filter(|grant| !refused.contains(grant)) {
             if client::tell(&dir, self.id, &ViewEvent::Wanted(wanted.clone())).await {

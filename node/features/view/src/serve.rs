@@ -76,10 +76,13 @@ impl ServedStream {
 
     async fn may_ask(&mut self, request: &ViewRequest) -> bool {
         let is_member = self.hub.is_trusted(self.peer);
+        let is_origin = self.greeting.view.origin == self.hub.me();
         match request {
             ViewRequest::Keep { .. } => is_member,
-            // Nobody knows the hash of private content before the origin has offered it.
-            ViewRequest::Fetch(_) | ViewRequest::Used { .. } if is_member => true,
+            // The lease has ended by then, and the request gets nothing.
+            ViewRequest::Used { .. } if is_member => true,
+            // A worker spares the origin also in other jobs. Only a device that was offered the content knows its hash.
+            ViewRequest::Fetch(_) if is_member && !is_origin => true,
             _ => self.holds_lease().await,
         }
     }

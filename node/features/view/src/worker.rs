@@ -159,10 +159,14 @@ impl CommandState {
         }
     }
 
-    /// Runs a request of the kernel. `None` if it has failed, which ends the command, or if the command is ending.
-    async fn until_end<T>(&self, request: impl Future<Output = Result<T, ViewFailure>>) -> Option<T> {
+    /// Runs a request of the kernel. `None` if it has failed, which ends the command, or if the `sandbox` is ending.
+    async fn until_end<T>(
+        &self,
+        sandbox: &CancellationToken,
+        request: impl Future<Output = Result<T, ViewFailure>>,
+    ) -> Option<T> {
         let time_is_up = async {
-            self.ending.cancelled().await;
+            sandbox.run_until_cancelled(self.ending.cancelled()).await;
             tokio::time::sleep(LAST_ANSWER_TIME).await;
         };
         let failure = tokio::select! {
@@ -230,6 +234,8 @@ impl CommandView {
                 state.copy.keep();
             }
 
+            let store = Arc::clone(&state.links.hub.0.content);
+            drop(tokio::task::spawn_blocking(move || store.load()).await);
             let request = ViewRequest::Open { program: state.attempt.program };
             state.learn(&request, || state.copy.shell().is_some()).await?;
             boxed::spawn(Arc::clone(state).report(standing.is_detached));
@@ -238,15 +244,11 @@ impl CommandView {
         state.waiting_for(None, opened).await
     }
 
-    /// The server of the command's root. The view has nothing at the `covered` paths.
-    pub fn server(&self, covered: Vec<PathBuf>) -> Arc<dyn RootServer> {
+    /// The server of the root of one sandbox. The view has nothing at the `covered` paths. Cancel `ending` before the
+    /// sandbox's processes are killed.
+    pub fn server(&self, covered: Vec<PathBuf>, ending: CancellationToken) -> Arc<dyn RootServer> {
         let runtime = tokio::runtime::Handle::current();
-        Arc::new(ViewServer { state: Arc::clone(&self.state), runtime, covered: covered.into() })
-    }
-
-    /// The token to cancel before the command's processes are killed.
-    pub fn ending(&self) -> CancellationToken {
-        self.state.ending.clone()
+        Arc::new(ViewServer { state: Arc::clone(&self.state), runtime, covered: covered.into(), ending })
     }
 
     /// The first failure of a request. The command's result is worthless after it.

@@ -488,6 +488,7 @@ impl CommandHandler {
         if let Some(view) = inputs.view.take() {
             drop(view_mounts);
             view.check_end(ctx, ended.as_ref().ok()).await?;
+            view.collect_written_files(ctx, &inputs.dirs).await;
         }
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {

@@ -21,9 +21,11 @@ use rc_node_base::boxed;
 use rc_node_base::locks::locked;
 use rc_node_sandbox::RootServer;
 use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 
 use super::CommandState;
 use crate::facts::{DirEntry, EntryKind};
+use crate::wire::ViewFailure;
 
 /// The time for which the kernel may keep an answer.
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -55,12 +57,15 @@ impl InodeTable {
     }
 }
 
-/// Makes the file system for each sandbox of a command.
+/// Makes the file system for a sandbox of a command.
+#[derive(Clone)]
 pub(super) struct ViewServer {
     pub(super) state: Arc<CommandState>,
     pub(super) runtime: Handle,
     /// The paths at which the sandbox puts something else.
     pub(super) covered: Arc<[PathBuf]>,
+    /// Cancelled before the sandbox's processes are killed.
+    pub(super) ending: CancellationToken,
 }
 
 impl std::fmt::Debug for ViewServer {
@@ -71,12 +76,7 @@ impl std::fmt::Debug for ViewServer {
 
 impl RootServer for ViewServer {
     fn serve(&self, connection: OwnedFd) {
-        let mount = ViewMount {
-            state: Arc::clone(&self.state),
-            runtime: self.runtime.clone(),
-            covered: Arc::clone(&self.covered),
-            inodes: Arc::new(Mutex::new(InodeTable::new())),
-        };
+        let mount = ViewMount { server: Arc::new(self.clone()), inodes: Arc::new(Mutex::new(InodeTable::new())) };
         // The mount is only in the sandbox, whose one user is not the node's.
         let served = Session::from_fd(mount, connection, SessionACL::All, Config::default()).and_then(Session::run);
         if let Err(error) = served {
@@ -85,19 +85,23 @@ impl RootServer for ViewServer {
     }
 }
 
+impl ViewServer {
+    async fn until_end<T>(&self, request: impl Future<Output = Result<T, ViewFailure>>) -> Option<T> {
+        self.state.until_end(&self.ending, request).await
+    }
+}
+
 struct ViewMount {
-    state: Arc<CommandState>,
-    runtime: Handle,
-    covered: Arc<[PathBuf]>,
+    server: Arc<ViewServer>,
     inodes: Arc<Mutex<InodeTable>>,
 }
 
 impl ViewMount {
     fn run(&self, request: impl Future<Output = ()> + Send + 'static) {
-        let _within = self.runtime.enter();
+        let _within = self.server.runtime.enter();
         let mut request = request.boxed();
         if (&mut request).now_or_never().is_none() {
-            boxed::spawn_on(&self.runtime, request);
+            boxed::spawn_on(&self.server.runtime, request);
         }
     }
 }
@@ -153,15 +157,15 @@ impl Filesystem for ViewMount {
         let path = dir.join(name);
         let owner = owner(request);
         let absent = attributes(NO_INODE, &DirEntry::PASSAGE, owner);
-        if self.covered.contains(&path) {
+        if self.server.covered.contains(&path) {
             return reply.entry(&FOREVER, &absent, Generation(0));
         }
 
-        let state = Arc::clone(&self.state);
+        let server = Arc::clone(&self.server);
         let inodes = Arc::clone(&self.inodes);
         let name = name.to_owned();
         self.run(async move {
-            match state.until_end(state.entry(&dir, &name)).await {
+            match server.until_end(server.state.entry(&dir, &name)).await {
                 Some(Some(entry)) => {
                     let inode = locked(&inodes).add(path, &entry);
                     reply.entry(&FOREVER, &attributes(inode, &entry, owner), Generation(0));
@@ -209,9 +213,9 @@ impl Filesystem for ViewMount {
         let Some((path, entry)) = locked(&self.inodes).get(inode) else { return reply.error(Errno::ESTALE) };
         let length = entry.bytes.saturating_sub(offset).min(size.into()) as usize;
 
-        let state = Arc::clone(&self.state);
+        let server = Arc::clone(&self.server);
         self.run(async move {
-            match state.until_end(state.read(&path, offset, length)).await {
+            match server.until_end(server.state.read(&path, offset, length)).await {
                 Some(bytes) => reply.data(&bytes),
                 None => reply.error(Errno::EIO),
             }
@@ -221,9 +225,11 @@ impl Filesystem for ViewMount {
     fn readdir(&self, _: &Request, inode: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {
         let Some((dir, _)) = locked(&self.inodes).get(inode) else { return reply.error(Errno::ESTALE) };
 
-        let state = Arc::clone(&self.state);
+        let server = Arc::clone(&self.server);
         self.run(async move {
-            let Some(listing) = state.until_end(state.entries(&dir)).await else { return reply.error(Errno::EIO) };
+            let Some(listing) = server.until_end(server.state.entries(&dir)).await else {
+                return reply.error(Errno::EIO);
+            };
             let dots = [".", ".."].map(|name| (OsStr::new(name), FileType::Directory));
             let entries = listing.entries.iter().map(|(name, entry)| (OsStr::from_bytes(name), file_type(entry)));
 

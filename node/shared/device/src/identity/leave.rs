@@ -4,6 +4,7 @@ use super::{
     BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, INVITATION_FILE, IdentityError, LOG_DIR, NOTIFICATIONS_FILE, SECRETS_DIR,
     VOLUMES_DIR,
 };
+use rc_node_model::command::local_view::VIEWS_DIR;
 use rc_node_store::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
 use std::io;
@@ -56,7 +57,9 @@ fn remove_files(data_dir: &Path) -> Result<(), IdentityError> {
     // The files of a volume that no other device has taken stay.
     let volumes = fs::read_dir(data_dir.join(VOLUMES_DIR)).into_iter().flatten().flatten().map(|entry| entry.path());
     volumes.filter(|path| path.is_file()).try_for_each(|state| remove(state, |path| fs::remove_file(path)))?;
-    [SECRETS_DIR, BLOBS_DIR].iter().try_for_each(|dir| remove(data_dir.join(dir), |path| fs::remove_dir_all(path)))
+    [SECRETS_DIR, BLOBS_DIR, VIEWS_DIR]
+        .iter()
+        .try_for_each(|dir| remove(data_dir.join(dir), |path| fs::remove_dir_all(path)))
 }
 
 fn remove(path: PathBuf, how: impl Fn(&Path) -> io::Result<()>) -> Result<(), IdentityError> {

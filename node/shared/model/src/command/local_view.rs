@@ -118,6 +118,9 @@ impl FromStr for ViewRef {
 pub struct ShellState {
     /// The user's home directory.
     pub home: PathBuf,
+    /// The same without links. The origin's node fills it in.
+    #[serde(default)]
+    pub real_home: PathBuf,
     /// The exported variables that travel.
     pub variables: Vec<(String, String)>,
     /// The offered directories below the current one, such as `.venv`. The copy of `--here` may lack them.

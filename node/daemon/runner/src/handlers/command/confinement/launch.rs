@@ -13,7 +13,7 @@ use rc_node_sandbox::{
 };
 use rc_node_serve::ClientOrigin;
 use rc_node_workdirs::RoomUser;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::connect::ServiceRoutes;
 use super::granted_paths::CommandPaths;
@@ -206,9 +206,10 @@ impl CommandHandler {
         };
         #[cfg(target_os = "linux")]
         let channels = inputs.side_mounts.iter().fold(channels, |channels, mounts| mounts.add_to(channels));
+        let ending = CancellationToken::new();
         #[cfg(target_os = "linux")]
         let channels = inputs
-            .with_view(ctx, channels, &hold)
+            .with_view(ctx, channels, &hold, &ending)
             .map_err(|error| not_started(ctx, LaunchError::Hold(error.to_string()), &payload.software, ""))?;
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
@@ -241,10 +242,7 @@ impl CommandHandler {
             rerun_alarm: inputs.side_mounts.as_ref().and_then(|mounts| mounts.rerun_alarm()),
             #[cfg(not(target_os = "linux"))]
             rerun_alarm: None,
-            #[cfg(target_os = "linux")]
-            ending: inputs.view.as_ref().map(|view| view.files.ending()),
-            #[cfg(not(target_os = "linux"))]
-            ending: None,
+            ending,
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,

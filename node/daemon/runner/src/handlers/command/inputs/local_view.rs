@@ -1,5 +1,7 @@
 //! Gives a command with `--with local` the files and the variables of its user's shell.
 
+mod written_files;
+
 use std::ffi::OsString;
 use std::io;
 use std::path::Path;
@@ -13,9 +15,11 @@ use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::{AccessPolicy, ProgramChannels, ProgramSpec, SystemRoot};
 use rc_node_view::{CommandView, ViewAttempt, ViewFailure, ViewHub, ViewWait};
 use rc_scheduler::{DeviceFault, RerunCause};
+use tokio_util::sync::CancellationToken;
 
 use super::files::WorkDirSnapshot;
 use super::side_mounts::MountPoint;
+use crate::handlers::command::confinement::home::TaskDirs;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause};
 use crate::handlers::command::{CommandHandler, system};
 
@@ -94,13 +98,15 @@ impl WorkDirSnapshot {
         ctx: &TaskContext,
         channels: ProgramChannels,
         access: &AccessPolicy,
+        ending: &CancellationToken,
     ) -> io::Result<ProgramChannels> {
         let Some(view) = &self.view else { return Ok(channels) };
         let places = channels.places.iter().map(|place| &place.path);
         let links = channels.links.iter().map(|(path, _)| path);
         let covered = places.chain(links).chain(&access.read).chain(&access.write).cloned().collect();
 
-        let mut root = super::image::with_changes(ctx, self, SystemRoot::served(view.files.server(covered)))?;
+        let served = SystemRoot::served(view.files.server(covered, ending.clone()));
+        let mut root = super::image::with_changes(ctx, self, served)?;
         root.home = Some(view.shell.home.clone());
         Ok(ProgramChannels { system: Some(root), ..channels })
     }
@@ -149,6 +155,19 @@ impl LocalView {
             }
         }
         points
+    }
+
+    /// Treats the files that a command has left in `~` and `/tmp` as those of any command, and names a file elsewhere.
+    pub(crate) async fn collect_written_files(&self, ctx: &TaskContext, dirs: &TaskDirs) {
+        let overlay = dirs.top.join(SystemRoot::OVERLAYS).join(ctx.task()).join(SystemRoot::CHANGED_FILES);
+        let home = self.shell.real_home.clone();
+        let dirs = dirs.clone();
+
+        let collected = tokio::task::spawn_blocking(move || written_files::collect(&overlay, &home, &dirs));
+        if let Ok(Some(path)) = collected.await {
+            let notice = format!("rc-node: the command has written {}, which ends with it\n", path.display());
+            ctx.output(OutputStream::Stderr, notice.as_bytes());
+        }
     }
 
     /// Reports the private files that a command has missed. Fails if a file could not be served, or if a wait for the origin

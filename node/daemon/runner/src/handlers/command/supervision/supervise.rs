@@ -112,9 +112,7 @@ pub(crate) async fn supervise(
         () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
-    if let Some(ending) = ending {
-        ending.cancel();
-    }
+    ending.cancel();
     if let Some(volume) = &volume {
         volume.pause_snapshots(ctx).await;
     }

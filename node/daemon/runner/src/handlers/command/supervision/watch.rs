@@ -64,7 +64,7 @@ pub(crate) struct UsageLimits {
     pub(crate) memory_kills: MemoryKills,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
     /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
-    pub(crate) ending: Option<tokio_util::sync::CancellationToken>,
+    pub(crate) ending: tokio_util::sync::CancellationToken,
     pub(crate) rerun_alarm: Option<super::rerun_alarm::RerunAlarm>,
 }
 
