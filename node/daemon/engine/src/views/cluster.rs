@@ -1,7 +1,9 @@
 //! Answers the questions of the view hub about tasks and devices.
 
 use async_trait::async_trait;
+use rc_node_base::text::mentions;
 use rc_node_model::api::{DeviceNames, OpenAttempt};
+use rc_node_model::capabilities::MAP_CAPABILITY;
 use rc_node_model::command::local_view::ViewRef;
 use rc_node_model::conventions::keeps_files;
 use rc_node_model::job::JobId;
@@ -17,27 +19,36 @@ use crate::operations::guests::trust;
 pub(crate) struct NodeCluster(pub(crate) ClusterOperations<NodeHandle>);
 
 impl NodeCluster {
-    /// Whether a task belongs to a job that was typed on `origin`. Anybody can copy the name of a view into another job.
-    /// `None` if that is not known now.
-    async fn is_job_of(&self, task: &TaskReport, origin: DeviceId) -> Option<bool> {
+    /// Whether a task belongs to the job for which its view was offered. Anybody can copy the name of a view into another
+    /// task. `None` if that is not known now.
+    async fn is_job_of(&self, task: &TaskReport, view: &ViewRef) -> Option<bool> {
         let acceptor = task.acceptor?;
-        let JobId::Batch(job) = JobId::of(task) else { return Some(acceptor == origin) };
-        if acceptor == origin || !self.is_trusted(acceptor) {
-            return Some(acceptor == origin);
+        let is_from_origin = |task: &TaskReport| task.acceptor == Some(view.origin);
+        let JobId::Batch(job) = JobId::of(task) else { return Some(is_from_origin(task)) };
+        if is_from_origin(task) || !self.is_trusted(acceptor) {
+            return Some(is_from_origin(task));
         }
 
-        // Other members submit the later parts of a large batch, and the commands of an agent, whose task has the job's id.
+        // Other members submit the later parts of a large batch.
         let node = self.0.node();
-        let first = match job.part() {
-            Some(_) => node.batch(job.whole(), Vec::new()).await.ok()?.0.tasks.first()?.1,
-            None => TaskId(job.0),
-        };
-        match node.task(first).await {
-            Ok(first) => Some(first.acceptor == Some(origin)),
+        if job.part().is_some() {
+            let (_, head) = *node.batch(job, Vec::new()).await.ok()?.0.tasks.first()?;
+            return Some(is_from_origin(&node.task(head).await.ok()?));
+        }
+
+        // They also submit the commands of an agent, whose task has the id of its job.
+        match node.task(TaskId(job.0)).await {
+            Ok(agent) => Some(is_from_origin(&agent) && is_agent_for(&agent, view)),
             Err(DriverError::NotFound) => Some(false),
             Err(_) => None,
         }
     }
+}
+
+fn is_agent_for(task: &TaskReport, view: &ViewRef) -> bool {
+    let Some(spec) = &task.spec else { return false };
+    let names_view = spec.payload_blob.is_some() || mentions(&task.payload, view.to_string().as_bytes());
+    spec.required_permissions.contains(MAP_CAPABILITY) && names_view
 }
 
 #[async_trait]
@@ -46,7 +57,7 @@ impl ViewCluster for NodeCluster {
         let report = self.0.node().task(task).await.ok()?;
         let spec = report.spec.as_ref()?;
         let view = match ViewRef::of_task(spec) {
-            Some(view) if self.is_job_of(&report, view.origin).await? => Some(view),
+            Some(view) if self.is_job_of(&report, &view).await? => Some(view),
             _ => None,
         };
 
