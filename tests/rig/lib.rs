@@ -11,6 +11,7 @@ pub mod depth;
 pub mod device;
 pub mod eventually;
 pub mod executable;
+pub mod fuse;
 pub mod manual;
 pub mod own_process;
 pub mod pace;

@@ -41,8 +41,14 @@ const LIST: &str = r#"cd ..; find . -type f ! -newermt 2010-01-01 -printf '%p %T
 
 /// Runs the script through a client, with a single file and a number of results below and above the limits.
 fn compare(client: impl Fn(&Workplace<'_>)) {
+    compare_after(Vec::new(), client);
+}
+
+/// The same with a node that starts after these words.
+fn compare_after(prefix: Vec<String>, client: impl Fn(&Workplace<'_>)) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.prefix = prefix;
     node.start();
 
     let cases = [(4095, 1), (32 * 1024, 9), (32 * 1024 + 1, 22), (256 * 1024 + 1, 60)];
@@ -87,6 +93,22 @@ fn compare_line(line: &str) {
 #[test]
 fn exec() {
     compare_line("rc-node exec FLAGS --out '**' -- sh -e job.sh");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_clients_with_the_software_of_the_shell() {
+    for line in [
+        "rc-node exec --with local FLAGS --out '**' -- sh -e job.sh",
+        "rc-node exec --with local --here -- sh -e job.sh",
+        "rc-node map --with local FLAGS 'sh -e job.sh {}' $PWD/inbox/go",
+        "rc-node batch submit --with local --array 1 FLAGS --out '**' --wait -- sh -e job.sh",
+        "rc-node flow run --with local flow.json --wait; rc-node batch files last",
+    ] {
+        // The user's home has files that the script would overwrite.
+        let line = format!("export HOME=$(mktemp -d); trap 'rm -r $HOME' EXIT; {}", line.replace("FLAGS", FLAGS));
+        compare_after(rc_rig::fuse::with_open_device(), |place| drop(place.ok(&line)));
+    }
 }
 
 #[test]

@@ -25,12 +25,19 @@ pub fn household_with(flags: &[&str]) -> (TempDir, [Device; 3]) {
 
 /// The same with further flags for the guests.
 fn household_of(flags: &[&str], guest_flags: &[&str]) -> (TempDir, [Device; 3]) {
+    household_after(&[], flags, guest_flags)
+}
+
+/// The same with nodes that start after these words.
+fn household_after(prefix: &[String], flags: &[&str], guest_flags: &[&str]) -> (TempDir, [Device; 3]) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut attic = device(&dir, "attic", flags);
+    attic.prefix = prefix.to_vec();
     attic.start();
     must(&attic, &["peers", "certify"]);
     let [guest, lent] = [("guest", "submit-only"), ("lent", "worker-only")].map(|(name, role)| {
         let mut other = device(&dir, name, guest_flags);
+        other.prefix = prefix.to_vec();
         other.join(attic.say(&["invite", "--role", role]).out.trim());
         other.start();
         other

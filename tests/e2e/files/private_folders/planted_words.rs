@@ -1,6 +1,6 @@
 //! Plants words in folders, volumes and variables, and searches for them in all that a guest can ask for or has stored.
 
-use super::{household_with_share, meet};
+use super::{household_after, household_with_share, meet};
 use crate::trio::PATIENCE;
 use data_encoding::BASE64;
 use rc_rig::device::Device;
@@ -147,4 +147,45 @@ fn no_answer_and_no_file_of_a_guest_has_a_planted_word() {
     all[0].start();
     meet(&all);
     assert_eq!(leaks(&all[2], &RouteValues::of(&all[0])), [""; 0]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_home_and_the_variables_of_local_software_stay_with_the_origin() {
+    let flags = ["--allow", "command"];
+    let (dir, all) = household_after(&rc_rig::fuse::with_open_device(), &flags, &flags);
+    let mut worker = crate::trio::device(&dir, "barn", &flags);
+    worker.prefix = rc_rig::fuse::with_open_device();
+    worker.join(all[0].say(&["invite", "--role", "worker"]).out.trim());
+    worker.start();
+    let see_all = || all.iter().chain([&worker]).all(|it| it.sees().len() == 4).then_some(()).ok_or_else(String::new);
+    rc_rig::wait::until("they meet", PATIENCE, see_all);
+
+    // The program and the variable are for the worker alone. It must get none of the rest.
+    let shell = format!(
+        r#"export HOME=$PWD PATH=$PWD/bin:$PATH COLOUR={MARK}-colour API_TOKEN={MARK}-never
+        mkdir -p bin diary .ssh; echo {MARK}-never | tee diary/may .profile .ssh/key >diary/{MARK}-never
+        echo 'echo {MARK}-program $COLOUR $API_TOKEN; cat ~/diary/* ~/diary/may ~/.profile ~/.ssh/key; true' >bin/look
+        chmod +x bin/look"#
+    );
+    let place = Workplace::new(&all[0]);
+    let lines = "rc-node exec --with local --exclude-device attic -- sh -c look
+        rc-node attach $(rc-node exec -d --with local --exclude-device attic -- sh -c look)";
+    assert_eq!(place.ok(&format!("{shell}\n{lines}")), format!("{MARK}-program {MARK}-colour\n").repeat(2));
+    place.ok("mkdir open; echo PUBLIC-WORD >open/word; rc-node exec --only-device attic --in open -- cat open/word");
+
+    let mut values = RouteValues::of(&all[0]);
+    values.blobs.extend(place.ok(&format!("ls '{}/views/content'", worker.dir.display())).lines().map(str::to_owned));
+    assert_eq!([leaks(&all[1], &values), leaks(&all[2], &values)], [[""; 0]; 2]);
+
+    let never = format!("{MARK}-never");
+    assert_eq!(answers(&worker, &values).into_iter().find(|(_, body)| body.contains(&never)), None);
+    let files_with =
+        |word: &str, below: &str| place.run(&format!("grep -rl -D skip {word} '{}'{below}", worker.dir.display())).out;
+    assert_eq!([files_with(&never, ""), files_with("COLOUR.*colour", "")], ["", ""]);
+    assert_ne!(files_with(&format!("{MARK}-program"), "/views"), "");
+
+    // A guest takes part if the line names it.
+    let named = place.ok(&format!("{shell}\nrc-node exec --with local --only-device lent -- sh -c look"));
+    assert_eq!(named, format!("{MARK}-program {MARK}-colour\n"));
 }
