@@ -34,6 +34,8 @@ fn a_worker_without_the_programs_gives_the_result_of_the_shell() {
     let environment = "/usr/bin/python3 -m venv --without-pip .venv; . .venv/bin/activate
         echo 'import decimal; HALF = decimal.Decimal(1) / 2' >$(echo .venv/lib/*/site-packages)/half.py";
     compare(laptop, "science", environment, "python -Bc 'import half, sys; print(half.HALF, sys.prefix)'");
+    compare(laptop, "missing", "", "nowhere | cat; echo $?");
+    compare(laptop, "linked", "mkdir -p ../shared; ln -s ../shared", "greet | tee shared/greeting");
     compare(laptop, "shell", "export COLOUR='dark red' LC_ALL=C", "greet $COLOUR ~ $PWD $PATH $LC_ALL $LANG");
 }
 
@@ -85,6 +87,22 @@ fn every_verb_takes_the_software_along() {
 
     let keyed = typed(&format!("rc-node exec -d {ON_WORKER} --idempotency-key once -- greet"));
     assert_eq!(laptop.run(&keyed), laptop.run(&keyed));
+}
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn inputs_and_secrets_are_at_their_places_in_the_home_directory() {
+    let lan = household(2);
+    let laptop = &lan.hosts[LAPTOP];
+    laptop.run("mkdir work other; echo input >other/a; echo login | rc-node secret set NETRC; echo private >.netrc");
+
+    for (line, printed) in [
+        ("cd work; rc-node exec FLAGS --here --in ../other/a -- sh -c 'greet $(cat ../other/a)'", "hello input"),
+        ("rc-node exec FLAGS --in other/a -- sh -c 'cat ~/other/a'", "input"),
+        ("rc-node exec FLAGS --secret NETRC:.netrc -- sh -c 'wc -c <~/.netrc'", "5"),
+    ] {
+        assert_eq!(laptop.run(&typed(&line.replace("FLAGS", ON_WORKER))), printed, "{line}");
+    }
 }
 
 #[test]

@@ -126,7 +126,9 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, paths: Option<&NodePaths
     let read = |value: OwnValue<'_>| match value {
         OwnValue::Shell => {
             let data = flags.data.iter().filter_map(|text| Some(input_name(text, "--data").ok()?.0));
-            local_view::listed(paths, data.collect())
+            // A directory of `--in` travels without its ignored files, so the view must not have it.
+            let inputs = flags.ins.iter().filter_map(|text| Some(input_name(text, "--in").ok()?.0));
+            local_view::listed(paths, data.chain(inputs.filter(|path| path.is_file())).collect())
         }
         _ => listed(value, paths).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned))),
     };

@@ -72,6 +72,7 @@ impl OfferedView {
     pub(crate) fn load(hub: &HubState, id: ViewId) -> Result<Self, ViewFailure> {
         let files = ViewFiles::new(hub.settings.data_dir.clone(), id);
         let mut offer = files.offer()?;
+        offer.shell.offered = offer.paths.iter().map(|path| (path.clone(), path.is_dir())).collect();
         let own_paths = locked(&hub.settings.own_paths).current();
         let mut rules = AccessRules::new(&offer.shell.home, offer.paths, own_paths);
         rules.home().clone_into(&mut offer.shell.real_home);

@@ -121,6 +121,9 @@ pub struct ShellState {
     /// The same without links. The origin's node fills it in.
     #[serde(default)]
     pub real_home: PathBuf,
+    /// The paths of the offer, each with whether it is a directory. The origin's node fills them in.
+    #[serde(default)]
+    pub offered: Vec<(PathBuf, bool)>,
     /// The exported variables that travel.
     pub variables: Vec<(String, String)>,
     /// The offered directories below the current one, such as `.venv`. The copy of `--here` may lack them.

@@ -28,7 +28,7 @@ pub(super) fn mount_image(system: &OpenSystem, changes: &Path) -> io::Result<()>
 }
 
 /// Removes all but directories from a path and from those above it. Returns the staged path.
-pub(super) fn clear_way(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+fn clear_way(path: impl AsRef<Path>) -> io::Result<PathBuf> {
     for step in Vec::from_iter(path.as_ref().ancestors().map(staged_path)).iter().rev() {
         if step.symlink_metadata().is_ok_and(|about| !about.is_dir()) {
             fs::remove_file(step)?;
@@ -52,6 +52,12 @@ pub(super) fn make_room<'a>(mut granted: impl Iterator<Item = &'a PathBuf>) -> i
         show(CPUS.as_ref(), &VisiblePath::Real { path: CPUS.into(), is_dir: true })?;
     }
     Ok(())
+}
+
+/// Adds the files that an image has, and that a served root leaves to the sandbox.
+pub(super) fn complete_served() -> io::Result<()> {
+    make_dir(&clear_way("/var/tmp")?)?;
+    fs::write(clear_way("/etc/nsswitch.conf")?, "passwd: files\ngroup: files\nhosts: files dns\n")
 }
 
 /// Adds the user and the hosts in `generated` to the image's `/etc`, and for the network the device's name servers.

@@ -151,7 +151,7 @@ fn mount_work(launch: &LaunchMessage) -> io::Result<()> {
 fn furnish_image(site: &LaunchSite, launch: &LaunchMessage, granted: OpenGrants) -> io::Result<()> {
     overlay::make_room(granted.iter().map(|(seen, _)| seen))?;
     if launch.is_served {
-        make_dir(&overlay::clear_way("/var/tmp")?)?;
+        overlay::complete_served()?;
     }
     mount_work(launch)?;
     mount_memory(&staged(launch.mount_point()).join(SystemRoot::OVERLAYS))?;

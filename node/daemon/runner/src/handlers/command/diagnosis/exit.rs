@@ -106,8 +106,10 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     if code != 0 && surroundings::lacks_instruction(code, stderr) {
         return suspicion(surroundings::OLD_CPU);
     }
-    if let Some(program) =
-        missing_program::lacked(facts.argv, facts.scripts, code, stderr).or(facts.unstarted.map(Some))
+    // With `--with local`, the user's shell lacks the same programs, and the command ends as it would there.
+    if facts.software.view().is_none()
+        && let Some(program) =
+            missing_program::lacked(facts.argv, facts.scripts, code, stderr).or(facts.unstarted.map(Some))
     {
         let cause = Some(if code == 0 { RerunCause::MissingInPipeline } else { RerunCause::MissingProgram });
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {

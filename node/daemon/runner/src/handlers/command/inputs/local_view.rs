@@ -12,7 +12,7 @@ use rc_node_model::command::local_view::ShellState;
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
 use rc_node_model::task_types::volume::short_hash;
-use rc_node_sandbox::{AccessPolicy, ProgramChannels, ProgramSpec, SystemRoot};
+use rc_node_sandbox::{AccessPolicy, NESTED_WORK, ProgramChannels, ProgramSpec, SystemRoot, TASK_DIRS};
 use rc_node_view::{CommandView, ViewAttempt, ViewFailure, ViewHub, ViewWait};
 use rc_scheduler::{DeviceFault, RerunCause};
 use tokio_util::sync::CancellationToken;
@@ -96,11 +96,15 @@ impl WorkDirSnapshot {
     pub(crate) fn with_view(
         &self,
         ctx: &TaskContext,
-        channels: ProgramChannels,
+        mut channels: ProgramChannels,
         access: &AccessPolicy,
         ending: &CancellationToken,
     ) -> io::Result<ProgramChannels> {
         let Some(view) = &self.view else { return Ok(channels) };
+        // Programs look for their logins in the home directory.
+        let work = Path::new(NESTED_WORK).join(TASK_DIRS[0]);
+        channels.links.extend(self.secret_files.iter().map(|file| (view.shell.real_home.join(file), work.join(file))));
+
         let places = channels.places.iter().map(|place| &place.path);
         let links = channels.links.iter().map(|(path, _)| path);
         let covered = places.chain(links).chain(&access.read).chain(&access.write).cloned().collect();
@@ -135,22 +139,23 @@ impl LocalView {
         program.env.extend(variables.chain(own));
     }
 
-    /// Mounts the offered directories of the user's folder that its copy lacks, such as `.venv`. The mount points last until
-    /// they are dropped.
+    /// The copy of `--here` covers a part of the view. Mounts the offered paths there that the copy lacks, such as `.venv`.
+    /// The mount points last until they are dropped.
     pub(crate) fn mount_into_folder(&self, inputs: &mut WorkDirSnapshot) -> Vec<MountPoint> {
-        let Some(folder) = inputs.folder.clone() else { return Vec::new() };
+        let Some((copy, covered)) = inputs.mounted_alias() else { return Vec::new() };
+        let work = &inputs.dirs.work;
         let mut points = Vec::new();
-        for dir in &self.shell.dirs_in_folder {
-            let below = dir.strip_prefix(&folder.origin.path).ok();
-            let Some(below) = below.and_then(|below| path_below(below.as_os_str().as_encoded_bytes())) else {
+        for (offered, is_dir) in &self.shell.offered {
+            let below =
+                offered.strip_prefix(&covered).ok().and_then(|below| path_below(below.as_os_str().as_encoded_bytes()));
+            let Some(path) = below.map(|below| copy.join(below)) else { continue };
+            if work.join(&path).symlink_metadata().is_ok() {
                 continue;
-            };
+            }
 
-            let path = folder.dir().join(below);
-            if inputs.dirs.work.join(&path).symlink_metadata().is_err()
-                && let Ok(point) = MountPoint::directory(&inputs.dirs.work, &path, inputs.user)
-            {
-                inputs.data_mounts.push((dir.clone(), path));
+            let make = if *is_dir { MountPoint::directory } else { MountPoint::file };
+            if let Ok(point) = make(work, &path, inputs.user) {
+                inputs.data_mounts.push((offered.clone(), path));
                 points.push(point);
             }
         }

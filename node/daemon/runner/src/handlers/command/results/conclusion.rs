@@ -128,8 +128,7 @@ impl CommandHandler {
         }
 
         let mut unstarted = None;
-        // With `--with local`, the user's shell lacks the same programs.
-        if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
+        if code == 0 && !inputs.is_reused && payload.agent.is_none() {
             unstarted = self.unstarted_program(ctx, (&payload, &inputs), &result).await;
         }
 

@@ -124,6 +124,8 @@ impl WorkDirSnapshot {
         let hides_mount = self.data_mounts.iter().any(|(_, place)| place.starts_with(&mount.path));
         #[cfg(unix)]
         let hides_mount = hides_mount || self.image.is_some();
+        #[cfg(target_os = "linux")]
+        let hides_mount = hides_mount || self.view.is_some();
         if !has_directory || hides_mount {
             return None;
         }

@@ -43,7 +43,7 @@ impl MountPoint {
         Self::make(top, path, PointKind::Directory, user)
     }
 
-    pub(super) fn file(top: &Path, path: &Path, user: Option<TaskUser>) -> io::Result<Self> {
+    pub(crate) fn file(top: &Path, path: &Path, user: Option<TaskUser>) -> io::Result<Self> {
         Self::make(top, path, PointKind::File, user)
     }
 
