@@ -2,6 +2,7 @@
 //! stands for none, the blobs in a payload, and how a task is treated that is not kept for long.
 
 use crate::capabilities::is_capability;
+use crate::command::local_view::arch_of_permission;
 use crate::command::secrets::SECRET_PREFIX;
 use crate::task::metadata::TaskMetadata;
 use crate::task_types::BUILT_IN;
@@ -153,7 +154,7 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
         || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
-/// The permissions that owners grant, without those that follow from a device's version, software, secrets and volumes.
+/// The permissions that owners grant, without those that follow from a device's version, sandbox, software, secrets and volumes.
 pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     let prefixes = [
         Capacity::SOFTWARE_PREFIX,
@@ -162,7 +163,7 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
         rc_scheduler::service::BESIDE_PREFIX,
     ];
     let is_owned = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
-    let is_granted = |name: &&String| !is_capability(name) && !is_owned(name);
+    let is_granted = |name: &&String| !is_capability(name) && !is_owned(name) && arch_of_permission(name).is_none();
     permissions.into_iter().filter(is_granted).cloned().collect()
 }
 

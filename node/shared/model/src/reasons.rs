@@ -10,13 +10,16 @@ mod placement;
 mod repetition;
 #[cfg(test)]
 mod tests;
+mod view_obstacle;
 
 pub use attempt_end::AttemptEnd;
 pub use delay::DelayedStep;
 pub use job_remarks::JobRemarks;
 pub use kind::{ReasonKind, failed_attempt};
 pub use past_suspension::PastSuspension;
+pub use placement::nearest_words;
 pub use repetition::Repetition;
+pub use view_obstacle::{LeftOutDevice, ViewObstacle, ViewSurvey};
 
 use serde::{Deserialize, Serialize};
 

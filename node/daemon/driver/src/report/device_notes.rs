@@ -1,7 +1,9 @@
 //! Looks up what devices say about themselves in their records.
 
+use rc_node_model::command::local_view::arch_of_permission;
 use rc_node_model::command::software_notes::SoftwareNote;
-use rc_scheduler::{DeviceId, ExplanationRow, SchedulerView, UnmetRequirement};
+use rc_node_model::reasons::ViewObstacle;
+use rc_scheduler::{DeviceId, ExplanationRow, SchedulerView, TaskSpec, UnmetRequirement};
 
 /// The latest record of any device, this one included.
 pub fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_scheduler::DeviceRecord> {
@@ -9,7 +11,19 @@ pub fn record_of(view: SchedulerView<'_>, device: DeviceId) -> Option<&rc_schedu
 }
 
 /// Adds to each row what its device says about the task's software.
-pub(crate) fn with_notes(view: SchedulerView<'_>, mut rows: Vec<ExplanationRow>) -> Vec<ExplanationRow> {
+pub(crate) fn with_notes(
+    view: SchedulerView<'_>,
+    spec: &TaskSpec,
+    mut rows: Vec<ExplanationRow>,
+) -> Vec<ExplanationRow> {
+    if let Some(arch) = spec.required_permissions.iter().find_map(|name| arch_of_permission(name)) {
+        for row in &mut rows {
+            if let Some(record) = record_of(view, row.device) {
+                ViewObstacle::attach(row, &record.capacity, arch);
+            }
+        }
+    }
+
     for row in rows.iter_mut().filter(|row| !row.unmet.contains(&UnmetRequirement::Unreachable)) {
         if let Some(unmet) = row.unmet.iter_mut().find(|unmet| unmet.awaited_software().is_some())
             && let Some(record) = record_of(view, row.device)

@@ -25,7 +25,7 @@ pub(crate) fn explain(
 ) -> Option<TaskExplanation> {
     let spec = view.spec(task).cloned().or_else(|| super::spec_of(record))?;
     let mut explained = view.explain(task, &spec, record);
-    explained.rows = with_notes(view, explained.rows);
+    explained.rows = with_notes(view, &spec, explained.rows);
 
     let state = record.resolve();
     let not_before = not_before(task, &state, &spec);
@@ -64,7 +64,7 @@ pub(crate) fn explain(
 pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEnds) -> TaskExplanation {
     let spec = &task.spec;
     let mut explained = view.plan(spec);
-    explained.rows = with_notes(view, explained.rows);
+    explained.rows = with_notes(view, spec, explained.rows);
 
     let incomplete: Vec<_> =
         spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed))).collect();

@@ -8,13 +8,13 @@ use crate::handle::restart_drain::fits_after_restart;
 use crate::report::record_of;
 use rc_node_base::units::show_size;
 use rc_node_model::command::software_notes::software_wait;
-use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind};
+use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind, nearest_words};
 use rc_scheduler::reservation::{Reservation, ReservationNote};
 use rc_scheduler::service::{ReplicaId, listed_replicas};
 use rc_scheduler::{
     Blocked, Capacity, ClockTimes, DelayCause, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord,
     LiveState, Liveness, Reason, RerunCause, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, TaskTraits,
-    UnmetRequirement, dependency_groups, nearest, why_it_waits,
+    UnmetRequirement, dependency_groups, why_it_waits,
 };
 
 /// The status of a task, with a reason.
@@ -71,7 +71,7 @@ pub(super) fn of(
         live,
         spec,
         || backoff(id, &state, spec, now),
-        |spec| with_notes(view, view.rows(id, spec, record)),
+        |spec| with_notes(view, spec, view.rows(id, spec, record)),
     );
 
     if status_now.reason.is_none()
@@ -321,7 +321,7 @@ pub(super) fn waiting_for_device(
         None => {}
     }
 
-    match nearest(rows) {
+    match nearest_words(rows) {
         Some((reason, detail)) => {
             let cause = CodedReason::closest_device(rows);
             let status = if fits_after_restart(rows) { Status::Queued } else { Status::Pending };

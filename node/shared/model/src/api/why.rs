@@ -3,7 +3,7 @@
 use super::cluster::{TermsView, unit};
 use super::{DeviceNames, ErrorView};
 use crate::explanation::TaskExplanation;
-use crate::reasons::CodedReason;
+use crate::reasons::{CodedReason, ViewObstacle};
 use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::units::{show_estimate, show_size};
 use rc_scheduler::{
@@ -237,7 +237,7 @@ impl ExplainRowView {
         let mut view = Self {
             device: name,
             device_id: row.device.to_string(),
-            unmet: row.unmet.iter().map(ToString::to_string).collect(),
+            unmet: row.unmet.iter().map(unmet_words).collect(),
             causes: row.unmet.iter().map(CodedReason::from).collect(),
             would_run,
             terms: TermsView::new([t.cpu, t.memory, t.load, t.network, t.affinity]),
@@ -262,6 +262,13 @@ impl ExplainRowView {
             would_run.remedies = CodedReason::remedies(row);
         }
         view
+    }
+}
+
+fn unmet_words(unmet: &UnmetRequirement) -> String {
+    match ViewObstacle::attached(unmet) {
+        Some(_) => CodedReason::from(unmet).text().to_owned(),
+        None => unmet.to_string(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The table of reasons: for each one its code, its parts and its plain words. Codes and parts are promised to
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
-use super::{AttemptEnd, CodedReason, DelayedStep, PastSuspension, Repetition};
+use super::{AttemptEnd, CodedReason, DelayedStep, PastSuspension, Repetition, ViewObstacle};
 use crate::task::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,7 @@ reasons! {
     RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
         format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),
     Transfer "transfer" { message: String } => message,
+    WaitsForOrigin "waits_for_origin" { message: String } => message.replace(char::is_control, " "),
     HeldUp "held_up" { device: String, waits_for: DelayedStep, seconds: u64, grant: Option<String> } =>
         super::delay::held_up(&escaped(device), *waits_for, *seconds, grant.as_deref()),
     Suspended "suspended" { device: String, by: String, why: String, since_ms: u64 } => format!("suspended: {why}"),
@@ -118,6 +119,8 @@ reasons! {
     SoftwareNotInstalled "software_not_installed" => "has not installed the software",
     InstallingSoftware "installing_software" { step: String } => format!("is {step}"),
     LacksSoftware "lacks_software" { message: String } => message,
+    UnfitForLocal "unfit_for_local" { obstacle: ViewObstacle, actual: String } =>
+        format!("cannot use --with local, because {} ({})", obstacle.cause(actual), obstacle.advice()),
     LacksSandbox "lacks_sandbox" { limits: Vec<String> } =>
         lacks_sandbox(limits),
     LacksTags "lacks_tags" { tags: Vec<String> } =>
@@ -138,6 +141,7 @@ reasons! {
     AfterCommand "after_command" { command: String } => format!("after `{command}`"),
     OnceAllowed "once_allowed" { allow: Vec<String> } => format!("after `{}` there", allow_command(allow)),
     OnceUpgraded "once_upgraded" => "once it runs a newer rc-node",
+    OnceFitForLocal "once_fit_for_local" => "once it can use --with local",
     OnceConfigured "once_configured" { task_type: String } =>
         format!("once its configuration file has [handlers.{}]", escaped(task_type)),
     OnceBandwidthSet "once_bandwidth_set" { mbps: u64 } =>

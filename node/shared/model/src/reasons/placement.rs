@@ -1,14 +1,14 @@
 //! Builds reasons from the scheduler's verdicts about devices and attempts.
 
-use super::{AttemptEnd, CodedReason, ReasonKind};
+use super::{AttemptEnd, CodedReason, ReasonKind, ViewObstacle};
 use crate::capabilities::{PRIVATE_FILES_CAPABILITY, SECRETS_CAPABILITY, is_capability};
 use crate::command::secrets::SECRET_PREFIX;
 use crate::command::software_notes::SoftwareNote;
 use crate::conventions::granted;
 use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{
-    Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
-    WhyNot, nearest_row, shell_word,
+    Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, Reason, RequirementShortfall,
+    UnmetRequirement, WhyNot, nearest, nearest_row, shell_word,
 };
 
 impl CodedReason {
@@ -45,6 +45,10 @@ impl CodedReason {
                 // The device's own words name the remedy, but the other remedies must not seem to be enough.
                 _ if SoftwareNote::of(unmet).is_some_and(|note| note.has_given_up()) => {
                     waits.extend((row.unmet.len() > 1).then_some(ReasonKind::WhenInstalled));
+                }
+                (PlacementRemedy::Owner(_), _) if let Some((obstacle, _)) = ViewObstacle::attached(unmet) => {
+                    let is_old = obstacle == ViewObstacle::Release;
+                    others.push(if is_old { ReasonKind::OnceUpgraded } else { ReasonKind::OnceFitForLocal });
                 }
                 (PlacementRemedy::When(_), _) => waits.push(awaited(unmet)),
                 (PlacementRemedy::Ask(flag), _) => others.push(match unmet.flag_change(row.device, &row.name) {
@@ -87,6 +91,15 @@ impl CodedReason {
         let allow = (!allow.is_empty()).then_some(ReasonKind::OnceAllowed { allow });
         waits.into_iter().chain(allow).chain(others).map(Self::from).collect()
     }
+}
+
+/// As [`nearest`], but the scheduler's text gives way where it would name the permission of a view.
+pub fn nearest_words(rows: &[ExplanationRow]) -> Option<(Reason, String)> {
+    let (reason, words) = nearest(rows)?;
+    if nearest_row(rows)?.unmet.iter().any(|unmet| ViewObstacle::attached(unmet).is_some()) {
+        return Some((reason, CodedReason::closest_device(rows)?.text().to_owned()));
+    }
+    Some((reason, words))
 }
 
 /// The secrets among missing permissions.
@@ -152,6 +165,8 @@ impl From<&UnmetRequirement> for CodedReason {
             return ReasonKind::VolumeInUse { user }.into();
         } else if let Some(volume) = unmet.missing_volume() {
             return ReasonKind::LacksVolume { volume: volume.to_owned() }.into();
+        } else if let Some((obstacle, actual)) = ViewObstacle::attached(unmet) {
+            return ReasonKind::UnfitForLocal { obstacle, actual }.into();
         }
         Self::from(match unmet.clone() {
             UnmetRequirement::Unreachable => ReasonKind::Offline,

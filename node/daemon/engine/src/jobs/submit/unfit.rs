@@ -6,8 +6,8 @@ use crate::operations::ClusterOperations;
 use rc_node_driver::handle::restart_drain::fits_after_restart;
 use rc_node_model::api::UnfitView;
 use rc_node_model::command::software_notes::software_wait;
-use rc_node_model::reasons::{CodedReason, ReasonKind};
-use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
+use rc_node_model::reasons::{CodedReason, ReasonKind, nearest_words};
+use rc_scheduler::{NewTask, Status, TaskId, TaskSpec};
 
 /// Maximum number of different requirements that are checked.
 const KINDS_MAX: usize = 64;
@@ -66,7 +66,7 @@ pub(in crate::jobs) async fn unfit<N: NodeApi>(
             && !is_prepared
             && !fits_after_restart(&found.rows);
 
-        if let Some((_, why)) = nearest(&found.rows)
+        if let Some((_, why)) = nearest_words(&found.rows)
             && waits
         {
             let cause = CodedReason::closest_device(&found.rows);
