@@ -9,6 +9,7 @@ pub(crate) mod guests;
 mod inline_room;
 pub(crate) mod known_devices;
 pub(crate) mod listed_devices;
+mod origin_waits;
 pub(crate) mod registered;
 mod resolve;
 pub(crate) mod task_list;

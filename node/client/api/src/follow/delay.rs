@@ -66,6 +66,7 @@ impl DelayWatch {
             let Ok(task) = client.call(TASK.of(id).query(&NOT_LIVE)).await else { break };
             self.suspended.extend(suspension_words(&task));
             notices.extend(self.interruptions.of_lost_work(&task));
+            notices.extend(self.interruptions.of_origin(&task));
             if !self.has_progress_line {
                 notices.extend(self.interruptions.of_rest(&task));
             }

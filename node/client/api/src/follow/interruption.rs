@@ -20,6 +20,7 @@ pub fn suspension_words(task: &TaskDetail) -> Option<String> {
 pub struct InterruptionNotices {
     resting_devices: BTreeSet<String>,
     losing_tasks: BTreeSet<String>,
+    has_told_of_origin: bool,
 }
 
 impl InterruptionNotices {
@@ -29,6 +30,13 @@ impl InterruptionNotices {
         let words = suspension_words(task)?;
         let is_news = by == SuspensionCause::Policy.word() && self.resting_devices.insert(device.clone());
         is_news.then(|| format!("rc-node: {words}"))
+    }
+
+    /// The notice for the first command that waits for a file of `--with local`.
+    pub fn of_origin(&mut self, task: &TaskDetail) -> Option<String> {
+        let cause = task.cause.as_ref().filter(|cause| matches!(cause.kind(), ReasonKind::WaitsForOrigin { .. }))?;
+        let is_news = !std::mem::replace(&mut self.has_told_of_origin, true);
+        is_news.then(|| format!("rc-node: the command {}", cause.text()))
     }
 
     /// The notice for a command that has lost its work more than once.

@@ -58,7 +58,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         reports.retain(|report| filter.matches(report) && (keeps_system_tasks || !only_stores(report)));
 
         let names = self.names().await;
-        let shown = &reports[..reports.len().min(limit as usize)];
+        let shown_count = reports.len().min(limit as usize);
+        self.note_origin_waits(&mut reports[..shown_count]).await;
+        let shown = &reports[..shown_count];
         let mut views: Vec<_> = shown.iter().map(|report| TaskView::new(report, &names)).collect();
         if let Some(node) = self.node().driver_handle() {
             for (view, checkpoint) in views.iter_mut().zip(node.checkpoints(shown, &names).await) {

@@ -67,7 +67,8 @@ pub(super) async fn show<N: NodeApi>(
 ) -> Result<([(&'static str, String); 1], Json<TaskDetail>), ApiProblem> {
     let Query(query) = query?;
     let id = app.resolve(&id).await?;
-    let report = app.node().task(id).await?;
+    let mut report = app.node().task(id).await?;
+    app.note_origin_waits(std::slice::from_mut(&mut report)).await;
 
     let is_live = query.live != Some(false);
     let runs = matches!(report.status, Status::Assigned | Status::Running);
@@ -167,7 +168,8 @@ pub(super) async fn explain<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<ExplainView>, ApiProblem> {
-    let explanation = app.node().explain(app.resolve(&id).await?).await?;
+    let mut explanation = app.node().explain(app.resolve(&id).await?).await?;
+    app.explain_origin_wait(&mut explanation).await;
     Ok(Json(ExplainView::new(&explanation)))
 }
 

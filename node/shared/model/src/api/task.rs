@@ -362,7 +362,9 @@ impl TaskDetail {
         // A device without a record of the task may not know yet that it runs.
         Status::Running.word().clone_into(&mut self.status);
         self.progress = state.percent.or(self.progress);
-        self.progress_text = Some(state.text.clone()).filter(|text| !text.is_empty()).or(self.progress_text);
+        // The text of a wait is the task's reason already.
+        let is_news = |text: &String| !text.is_empty() && self.detail.as_ref() != Some(text);
+        self.progress_text = Some(state.text.clone()).filter(is_news).or(self.progress_text);
         self.resource_usage = UsageView::of(&state);
         self
     }
