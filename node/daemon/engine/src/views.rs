@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::command::local_view::ViewRef;
+use rc_node_model::catalog::{CatalogKind, TemplateKind};
+use rc_node_model::command::local_view::{OUTLASTS_ORIGIN, ViewRef};
 use rc_node_model::job::JobRef;
 use rc_scheduler::{Bytes, NewTask};
 
@@ -24,6 +25,9 @@ pub(crate) async fn check_views<N: NodeApi>(
     // By the stem of their key.
     let mut earlier_views = BTreeMap::new();
     for (index, task) in tasks.iter_mut().enumerate() {
+        if task.spec.task_type == TemplateKind::TASK_TYPE {
+            refuse_in_stored_work(task, TemplateKind::NOUN).map_err(|error| at(error, index))?;
+        }
         let Some(view) = ViewRef::of_task(&task.spec) else { continue };
 
         // The agent of a `map` submits the commands of another device's job.
@@ -43,6 +47,16 @@ pub(crate) async fn check_views<N: NodeApi>(
         }
     }
     Ok(())
+}
+
+/// Refuses a view in a task of the schedule, service or template that `noun` names. The task of a scheduled `map` has its
+/// view among its flags.
+pub(crate) fn refuse_in_stored_work(task: &NewTask, noun: &str) -> Result<(), InvalidRequest> {
+    if ViewRef::of_task(&task.spec).or_else(|| ViewRef::in_json(&task.payload)).is_none() {
+        return Ok(());
+    }
+    let why = format!("a {noun} cannot use --with local, because {OUTLASTS_ORIGIN}; name packages instead");
+    Err(InvalidRequest::new("payload.with", why))
 }
 
 /// Replaces a view in JSON. All other bytes stay, because they are part of the task's id.

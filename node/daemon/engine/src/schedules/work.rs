@@ -6,6 +6,7 @@ use crate::operations::ClusterOperations;
 use crate::operations::guests::refuse_caches;
 use crate::submit::SubmitOptions;
 use crate::submit::convert::convert;
+use crate::views::refuse_in_stored_work;
 use rc_node_base::clock;
 use rc_node_guess::shell::values::ValueSource;
 use rc_node_model::api::{
@@ -130,6 +131,9 @@ pub(super) async fn check<N: NodeApi>(
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
     let tasks = convert(cluster, tasks, &at).await?;
+    for (index, task) in tasks.iter().enumerate() {
+        refuse_in_stored_work(task, "schedule").map_err(|error| at(error, index))?;
+    }
     if cluster.is_of_guest(None).await? {
         refuse_caches(&tasks)?;
     }

@@ -5,6 +5,7 @@ use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};
 use crate::submit::convert::convert;
+use crate::views::refuse_in_stored_work;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::capabilities::{IMAGE_SERVICES_CAPABILITY, STOP_TIMEOUT_CAPABILITY};
 use rc_node_model::command::payload::CommandPayload;
@@ -175,6 +176,7 @@ pub(super) async fn of<N: NodeApi>(
     let has_network = request.sandbox.as_ref().is_some_and(|sandbox| sandbox.allow_network == Some(true));
     let tasks = convert(cluster, vec![request], &within).await?;
     let mut task = tasks.into_iter().next().ok_or_else(|| InvalidRequest::new("task", "is missing"))?;
+    refuse_in_stored_work(&task, "service").map_err(|error| within(error, 0))?;
     if task.payload.len() > PAYLOAD_BYTES_MAX {
         return Err(
             InvalidRequest::too_large("task.payload", format!("has more than {PAYLOAD_BYTES_MAX} bytes")).into()

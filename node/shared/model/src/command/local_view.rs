@@ -73,7 +73,21 @@ impl ViewRef {
     pub fn among(entries: &[String]) -> Option<Self> {
         entries.iter().find_map(|entry| entry.parse().ok())
     }
+
+    /// The first view that is a string in JSON of any form.
+    pub fn in_json(json: &[u8]) -> Option<Self> {
+        json.split(|byte| *byte == b'"').find_map(|text| str::from_utf8(text).ok()?.parse().ok())
+    }
 }
+
+/// JSON for people, with `local` in place of its view.
+pub fn as_typed(json: &str) -> String {
+    ViewRef::in_json(json.as_bytes())
+        .map_or_else(|| json.to_owned(), |view| json.replace(&view.to_string(), LOCAL_SOFTWARE))
+}
+
+/// The reason for which a schedule, a service or a template has no view.
+pub const OUTLASTS_ORIGIN: &str = "it must go on working when this device is off or has been upgraded";
 
 /// The permission of a device that can show views of an architecture. No owner grants it.
 pub fn view_permission(arch: &str) -> String {
@@ -203,6 +217,8 @@ mod tests {
         let entry = format!("local-view:x86_64:{}:{}", "0a".repeat(16), "01".repeat(16));
         assert_eq!(view.to_string(), entry);
         assert_eq!(entry.parse().ok(), Some(view));
+
+        assert_eq!(as_typed(&format!(r#"{{"with":["{entry}"]}}"#)), r#"{"with":["local"]}"#);
 
         for text in ["local", "local-view:", "local-view:x86_64:1", "local-view:../a:1:2", "local-view:arm:1:2:3"] {
             assert!(text.parse::<ViewRef>().is_err(), "{text}");
