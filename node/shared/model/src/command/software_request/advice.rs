@@ -46,7 +46,9 @@ impl<'a> MissingModule<'a> {
 
     /// The error of a command with this software. It names no flag that the command has.
     pub fn message_for(self, software: &SoftwareRequest) -> String {
-        if software.has_image() {
+        if software.view().is_some() {
+            self.message_with("if it is your own, send it with --in; otherwise your shell's Python lacks it, too")
+        } else if software.has_image() {
             self.message_with("the image lacks it")
         } else if software.has_chosen_python() {
             self.message_with("if it is your own, send it with --in; otherwise name its package with --with pip:NAME")

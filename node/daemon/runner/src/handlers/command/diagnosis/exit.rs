@@ -129,7 +129,7 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
 
     let fatal = python::fatal_missing_module(stderr);
     // With software, all devices have the same modules.
-    let cause = (fatal.is_some() && software.is_empty()).then_some(SuspectedDevice);
+    let cause = (fatal.is_some() && software.is_empty() && software.view().is_none()).then_some(SuspectedDevice);
     let of_test = || python::missing_module_of_test(facts.stdout).or_else(|| python::missing_module_of_test(stderr));
     let Some(module) = fatal.or_else(of_test).map(MissingModule::new) else {
         return failure(None, exited());

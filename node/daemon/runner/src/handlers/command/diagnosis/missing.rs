@@ -23,6 +23,8 @@ const MISSING_HERE: &str = "the file is missing, or the program that its first l
 /// The remark about an image, to which no package can be added.
 pub(crate) const NOT_IN_IMAGE: &str =
     "the image lacks it; arguments for the image's entrypoint follow the word {entrypoint}";
+/// The remark under `--with local`, where no package would help.
+const NOT_IN_SHELL: &str = "your shell lacks it, too, or it is among your private files";
 /// The advice on Windows.
 const ON_WINDOWS: &str = "the device runs Windows: put `cmd /c` before `dir`, `echo` and their like, write `.exe` after \
                           `sort` and `find`, or send the program with --in";
@@ -32,6 +34,10 @@ pub(crate) fn hint(program: &str, software: &SoftwareRequest, remark: &str) -> S
     let (dir, name) = program.rsplit_once('/').unwrap_or(("", program));
     match dir {
         _ if cfg!(windows) => ON_WINDOWS.to_owned(),
+        _ if software.view().is_some() && (dir.is_empty() || program.starts_with('/')) => NOT_IN_SHELL.to_owned(),
+        _ if software.view().is_some() && dir.ends_with("env/bin") => {
+            "add --here, which brings the environments of this folder".to_owned()
+        }
         _ if dir.ends_with("env/bin") && software.has_chosen_python() => CALL_BY_NAME_ADVICE.to_owned(),
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
         _ if program.starts_with('.') => MISSING_HERE.to_owned(),
@@ -104,6 +110,16 @@ mod tests {
         for (entry, is_advised) in [("jq", true), ("python=3.11", false), ("prefer:apt:python3-minimal=3.11", false)] {
             let message = module.message_for(&SoftwareRequest::parse([entry]).unwrap());
             assert_eq!(message.contains("local:python3"), is_advised, "{entry}");
+        }
+    }
+
+    #[test]
+    fn a_command_with_the_software_of_a_shell_gets_no_advice_about_packages() {
+        let software = SoftwareRequest::parse(["local-view:x86_64:1:2"]).unwrap();
+        let module = rc_node_model::command::software_request::MissingModule::new("six").message_for(&software);
+        for words in ["tool", "/opt/tool", ".venv/bin/python"].map(|it| hint(it, &software, "")).iter().chain([&module])
+        {
+            assert!(!words.contains("--with"), "{words}");
         }
     }
 
