@@ -144,6 +144,12 @@ settings! {
     software: Vec<String> = "RC_NODE_SOFTWARE"
         => |to, texts| to.node.software = values::paths("software", texts)?,
 
+    /// A private file or directory that your commands with --with local may read without a question; only in the file
+    // The flag gives `config set` the key and its type.
+    #[arg(long, value_name = "PATH", value_parser = only_in_file, hide = true)]
+    local_dirs: Vec<String>
+        => |to, texts| to.local_dirs = values::paths("local-dirs", texts)?,
+
     /// Maximum disk space for the software that tasks name with --with, e.g. 20GiB
     #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.packages.bytes_max))]
     software_max_bytes: String = "RC_NODE_SOFTWARE_MAX_BYTES"
@@ -313,6 +319,11 @@ impl SettingsLayer {
         config.node.policy.iter().try_for_each(values::check_policy)?;
         Ok(config)
     }
+}
+
+/// Refuses the flag of a setting that the node does not read.
+fn only_in_file(_: &str) -> Result<String, &'static str> {
+    Err("this setting belongs in the configuration file; use `rc-node config set`")
 }
 
 /// An invalid environment variable.

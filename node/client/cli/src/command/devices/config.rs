@@ -75,6 +75,10 @@ pub(crate) async fn config(paths: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
 
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("saved {}", path.display()));
+    if key.name() == "local_dirs" {
+        progress.notice("it applies to the next job with --with local");
+        return Ok(ExitKind::Ok.code());
+    }
     if let Some(autostart) = &autostart {
         drop_options(autostart, |word| key.value_in(word).is_some())?;
     }

@@ -31,7 +31,7 @@ fn the_help_and_the_manual_show_the_defaults_in_effect() {
     let resolve = |layer| NodeSettings::resolve(layer, PathBuf::from("/d"), None);
     let defaults = resolve(SettingsLayer::default()).unwrap();
     let command = SettingsLayer::augment_args(Command::new("run"));
-    for arg in command.get_arguments() {
+    for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
         let (key, flag) = (arg.get_id().as_str(), format!("--{}", arg.get_long().unwrap()));
         let row = manual.lines().find(|line| line.starts_with(&format!("| `{flag}` |")));
         let row = row.unwrap_or_else(|| panic!("configuration.md lacks {flag}"));
