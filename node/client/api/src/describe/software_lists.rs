@@ -13,7 +13,7 @@ mod requirements;
 mod tests;
 mod version;
 
-pub use local::{find_program, is_in_every_system, is_whole_package};
+pub use local::{find_program, is_in_every_system, is_whole_package, software_of_files};
 pub use project::ProjectChoice;
 pub use version::version_by_git;
 

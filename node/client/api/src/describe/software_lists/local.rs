@@ -5,6 +5,7 @@ mod conda;
 mod debian;
 mod libraries;
 mod python;
+mod used;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,7 @@ use super::ListedSoftware;
 use crate::deliver::NativePlatform;
 
 pub use debian::{is_in_every_system, is_whole_package};
+pub use used::software_of_files;
 
 /// The length of a program's head, in which its interpreter or its loader is named.
 const HEAD_BYTES: usize = 8 << 10;

@@ -1,10 +1,12 @@
 //! Finds the conda package of a program in the records of its environment.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use rc_node_packages::further_packages::PREFER;
 use serde::Deserialize;
 
+use super::used::PackageUse;
 use super::{ProgramFallback, ProgramOrigin};
 
 /// The packages whose programs load other packages of the environment.
@@ -34,12 +36,37 @@ impl InstalledCondaPackage {
     }
 }
 
+fn environment_of(file: &Path) -> Option<&Path> {
+    file.ancestors().find(|dir| dir.join("conda-meta").is_dir())
+}
+
+fn installed_in(top: &Path) -> Vec<InstalledCondaPackage> {
+    let records = top.join("conda-meta").read_dir().into_iter().flatten().flatten();
+    records.flat_map(|record| std::fs::read(record.path())).flat_map(|json| serde_json::from_slice(&json)).collect()
+}
+
+/// Removes the files that belong to a package of conda.
+pub(super) fn take_owned(files: &mut BTreeSet<PathBuf>) -> PackageUse {
+    let tops = BTreeSet::from_iter(files.iter().filter_map(|file| Some(environment_of(file)?.to_owned())));
+
+    let mut packages = PackageUse::default();
+    for top in tops {
+        for package in installed_in(&top) {
+            if package.files.iter().filter(|file| files.remove(&top.join(file))).count() > 0 {
+                packages.used.insert(package.name.clone());
+            }
+            let names = package.depends.iter().filter_map(|spec| spec.split(' ').next());
+            packages.dependencies.insert(package.name, names.map(str::to_owned).collect());
+        }
+    }
+    packages
+}
+
 /// The package of the program with the canonical path `real`. If conda-forge may lack the package, `file` is called for
 /// the program's own file as a fallback.
 pub(super) fn origin(real: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
-    let top = real.ancestors().find(|dir| dir.join("conda-meta").is_dir())?;
-    let records = top.join("conda-meta").read_dir().ok()?.flatten().flat_map(|record| std::fs::read(record.path()));
-    let all: Vec<InstalledCondaPackage> = records.flat_map(|json| serde_json::from_slice(&json)).collect();
+    let top = environment_of(real)?;
+    let all = installed_in(top);
     let below = real.strip_prefix(top).ok()?;
     let owner = all.iter().find(|package| package.files.iter().any(|file| Path::new(file) == below))?;
 

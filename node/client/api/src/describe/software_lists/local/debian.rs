@@ -6,6 +6,7 @@ use std::process::Command;
 
 use rc_node_packages::further_packages::{APT, PREFER, PackageFallback};
 
+use super::used::PackageUse;
 use super::{ProgramFallback, ProgramOrigin, printed};
 
 /// One line for each package, with the fields of [`InstalledDebianPackage`].
@@ -155,6 +156,47 @@ pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallba
     Some(origin)
 }
 
+/// Removes the files that belong to a package of Debian.
+pub(super) fn take_owned(files: &mut BTreeSet<PathBuf>) -> PackageUse {
+    // A command calls `python3` or `gcc`, which are links from packages of their own.
+    let programs = Path::new("/usr/bin").read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    let links =
+        programs.filter(|path| path.is_symlink() && path.canonicalize().is_ok_and(|real| files.contains(&real)));
+    let paths = Vec::from_iter(links.chain(files.iter().filter(|file| file.starts_with("/usr")).cloned()));
+    let unmerged = paths.iter().filter_map(|path| Some(Path::new("/").join(path.strip_prefix("/usr").ok()?)));
+    if paths.is_empty() {
+        return PackageUse::default();
+    }
+
+    let found = printed(Command::new("dpkg-query").arg("--search").args(&paths).args(unmerged));
+    let mut owners = BTreeSet::new();
+    for (names, path) in found.lines().filter_map(|line| line.split_once(": /")) {
+        owners.extend(names.split([':', ',']).next());
+        files.remove(&Path::new("/").join(path));
+        files.remove(&Path::new("/usr").join(path));
+    }
+    package_use(&owners, &read_status(&status()))
+}
+
+fn package_use(owners: &BTreeSet<&str>, all: &InstalledPackages<'_>) -> PackageUse {
+    let mut packages = PackageUse::default();
+    for (name, package) in all {
+        // Of alternatives, the first one is installed.
+        let required = package.depends.split(',').filter_map(|relation| names_in(relation).next());
+        packages.dependencies.insert((*name).to_owned(), required.map(str::to_owned).collect());
+        if package.is_essential || *name == "mawk" {
+            packages.given.insert((*name).to_owned());
+        }
+    }
+
+    for name in owners.iter().filter(|name| all.get(*name).is_some_and(|package| package.section != "localization")) {
+        // Such a package is not meant to be installed alone.
+        let whole = name.strip_suffix("-minimal").filter(|whole| all.contains_key(whole));
+        packages.used.insert(whole.unwrap_or(name).to_owned());
+    }
+    packages
+}
+
 /// Whether commands with Debian's packages have this program without asking for it.
 pub fn is_in_every_system(program: &Path) -> bool {
     let owners = owners(program);
@@ -215,4 +257,16 @@ fn a_program_brings_the_installed_packages_that_it_uses() {
     ] {
         assert_eq!(Vec::from_iter(with_additions(&[owner], &read_status(&status))).join(" "), expected);
     }
+}
+
+#[test]
+fn used_packages_are_named_without_those_that_come_anyway() {
+    let rows = "dash|shells|yes|libc6\nlibc6|libs|no|\nlibc-l10n|localization|no|\npython3|python|no|python3.11\n\
+        python3-minimal|python|no|\npython3.11|python|no|libssl3 (>= 3), gawk / mawk\nlibssl3|libs|no|\ngawk|text|no|\nfonts-a|fonts|no|";
+    let line =
+        |row: &str| format!("installed\t{}\n", row.replacen('|', "\t1\ta\t", 1).replace('|', "\t").replace('/', "|"));
+    let status = String::from_iter(rows.lines().map(line));
+
+    let owners = "dash libc6 libc-l10n python3-minimal python3.11 libssl3 gawk fonts-a".split(' ').collect();
+    assert_eq!(Vec::from_iter(package_use(&owners, &read_status(&status)).needed()), ["fonts-a", "python3"]);
 }
