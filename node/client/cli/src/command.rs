@@ -20,7 +20,7 @@ use super::args::{
 };
 use super::error::CliError;
 use super::launcher::{NodeLauncher, no_runtime};
-use super::prepare::local_view::{TerminalUse, ViewAttendance};
+use super::prepare::local_view::ViewAttendance;
 use super::session::NodePaths;
 use clap::{Parser, Subcommand};
 use data::{blob, rm, secret, software, task, undo, volume};
@@ -36,7 +36,7 @@ use other::{autostart, completions, events, metrics, notify, run, stats};
 use rc_node_config::SettingsLayer;
 use rc_node_manual::ManualText;
 use shared::line::lost_originals::LossReport;
-use shared::line::{flag_expansion, inside_task, name_lists, with_sudo};
+use shared::line::{flag_expansion, inside_task, name_lists, view_use, with_sudo};
 use shared::local_node::node_control;
 use start_here::{exec, map, peers, setup, submit};
 use std::future::Future;
@@ -300,7 +300,8 @@ pub(super) fn dispatch(
     let paths = NodePaths::of(&global, launcher);
     let paths = paths.map(|paths| paths.with_software(flag_expansion::SOFTWARE));
     verb.iter().zip(&paths).try_for_each(|(verb, paths)| with_sudo::check(verb, paths))?;
-    let _attendance = ViewAttendance::begin(verb.as_ref().map_or(TerminalUse::None, flag_expansion::terminal_use));
+    let _attendance =
+        verb.as_mut().zip(paths.as_ref().ok()).map(|(verb, paths)| ViewAttendance::begin(view_use::of(verb, paths)));
     let mut permissions = &[][..];
     if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
         let expanded = flag_expansion::expand_flags(verb, paths.as_ref().ok(), false);

@@ -1,6 +1,6 @@
 //! Connects the client library's notices and questions to the terminal.
 
-use crate::progress::ProgressReporter;
+use crate::progress::{OpenQuestion, ProgressReporter};
 use rc_node_client::UserDialog;
 use std::io::{self, IsTerminal, Write};
 
@@ -18,6 +18,7 @@ impl UserDialog for StderrDialog {
             return None;
         }
 
+        let _open = OpenQuestion::begin();
         let mut answer = String::new();
         // An error leaves the answer empty.
         drop(write!(io::stderr(), "{question} [y/N] ").and_then(|()| io::stdin().read_line(&mut answer)));

@@ -72,6 +72,9 @@ pub(crate) fn read_with(
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    if text.contains("only_devices") {
+        crate::prepare::local_view::note_named_devices();
+    }
     files::expand_software(&mut root, file, paths)?;
     if has_folder {
         here::add(&mut root, &FolderOrigin::default());

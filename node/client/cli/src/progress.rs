@@ -9,7 +9,7 @@ use super::width::{clip, prose_for_stderr, shown_lines, width};
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use terminal_size::terminal_size_of;
 
 /// Longest progress report in characters.
@@ -19,6 +19,31 @@ const LINE_CHARS_MAX: usize = 160;
 static BAR_SHOWN: AtomicBool = AtomicBool::new(false);
 /// The same for the state of a task or a job.
 static STATE_SHOWN: AtomicBool = AtomicBool::new(false);
+
+/// The number of questions that wait for an answer.
+static OPEN_QUESTIONS: AtomicUsize = AtomicUsize::new(0);
+
+/// A question on the terminal. While it lasts, no progress report replaces the line on which the user types.
+pub(super) struct OpenQuestion(());
+
+impl OpenQuestion {
+    pub(super) fn begin() -> Self {
+        // A report that another thread is writing ends first.
+        let _terminal = std::io::stderr().lock();
+        OPEN_QUESTIONS.fetch_add(1, Ordering::Relaxed);
+        Self(())
+    }
+
+    pub(super) fn count() -> usize {
+        OPEN_QUESTIONS.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for OpenQuestion {
+    fn drop(&mut self) {
+        OPEN_QUESTIONS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 /// A writer of progress reports and notices.
 #[derive(Debug)]
@@ -89,7 +114,8 @@ impl ProgressReporter {
     /// Shows the current state. `ticking` changes all the time, e.g. the elapsed time, and causes no new line outside a
     /// terminal.
     pub(super) fn tell(&mut self, text: &str, ticking: &str) {
-        if self.is_mute() || BAR_SHOWN.load(Ordering::Relaxed) {
+        let _terminal = std::io::stderr().lock();
+        if self.is_mute() || BAR_SHOWN.load(Ordering::Relaxed) || OpenQuestion::count() > 0 {
             return;
         }
         if self.terminal {
@@ -106,7 +132,8 @@ impl ProgressReporter {
 
     /// Shows a bar instead of the state. `line` gets the number of columns.
     fn draw_bar(&self, line: impl FnOnce(usize) -> String) {
-        if !self.is_mute() {
+        let _terminal = std::io::stderr().lock();
+        if !self.is_mute() && OpenQuestion::count() == 0 {
             let line = line(width(terminal_size_of(std::io::stderr())).saturating_sub(1).min(LINE_CHARS_MAX));
             let below = if self.line.is_taken.take() { "\n" } else { "" };
             self.write(&format!("{below}\r\x1b[2K\x1b[?7l{line}\x1b[?7h"));
@@ -124,6 +151,7 @@ impl ProgressReporter {
 
     /// Prints a notice that stays.
     pub(super) fn notice(&mut self, text: &str) {
+        let _terminal = std::io::stderr().lock();
         self.clear();
         self.write(&format!("{}\n", prose_for_stderr(&shown_lines(text), 2)));
     }

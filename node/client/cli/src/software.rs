@@ -3,7 +3,9 @@
 mod missing;
 mod progress;
 
-pub(super) use missing::{error_words, hint, missed_program};
+pub(super) use missing::{
+    advice_for_shell, error_words, hint, missed_program, remark_for_shell, start_failure_for_shell, with_shell_advice,
+};
 pub(super) use progress::{SoftwareProgress, preparing, resolving, shown_entries, unavailable};
 
 use crate::args::CommandFlags;
@@ -66,6 +68,11 @@ fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String], paths: &NodePaths) -> Result<Vec<String>, CliError> {
     normalised(with_files(values, Some(paths), |value| listed(value, Some(paths)))?)
+}
+
+/// The entry for `local`, with further paths that commands may read.
+pub(super) fn of_shell(paths: &NodePaths, offered: Vec<PathBuf>) -> Result<Vec<String>, CliError> {
+    Ok(local_view::listed(Some(paths), offered).map_err(|error| invalid("--with", &error))?.entries)
 }
 
 /// A value of `--with` that only this device can read.
@@ -158,6 +165,7 @@ pub(super) fn expand_script(
     paths: Option<&NodePaths>,
 ) -> Result<(), CliError> {
     let Some(path) = flags.script.take() else { return Ok(()) };
+    local_view::check_script(flags)?;
     if path.as_os_str() == "-" || path.metadata().is_ok_and(|about| !about.is_file()) {
         return Err(CliError::usage(
             format!("--script {}: this is not a file", path.display()),

@@ -1,6 +1,7 @@
 //! The state of this device and its cluster, from which the checks draw their findings.
 
 use rc_node_model::api::{ClusterView, PeerView, SoftwareList, TroubleView};
+use rc_node_model::reasons::ViewSurvey;
 use rc_node_model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
@@ -13,6 +14,8 @@ pub struct DoctorInputs {
     pub software: SoftwareList,
     /// `None` if the node's version lists none.
     pub troubles: Option<Vec<TroubleView>>,
+    /// The devices by whether they can use `--with local`; empty if that is of no interest here.
+    pub views: ViewSurvey,
     /// The firewall of this system, if it is one that is known.
     pub firewall: Option<FirewallKind>,
 }

@@ -33,6 +33,7 @@ pub fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
             paths::check(facts),
             work::check(facts),
             software::check(facts),
+            software::check_views(facts),
             troubles::check(facts),
             devices::check(facts),
         ]

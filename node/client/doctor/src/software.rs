@@ -1,7 +1,7 @@
 //! Whether this device can get the software that tasks name. Says nothing in a cluster that allows none.
 
 use crate::facts::DoctorInputs;
-use crate::finding::DoctorFinding;
+use crate::finding::{DoctorFinding, names};
 
 const CHECK: &str = "software";
 
@@ -44,6 +44,17 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         } else {
             DoctorFinding::note(CHECK, format!("this device is getting {name}: {}", activity.text), "")
         });
+    }
+    found
+}
+
+/// Names the devices that commands with `--with local` leave out.
+pub(crate) fn check_views(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let mut found = Vec::new();
+    for group in facts.views.groups() {
+        let who = names(group.iter().map(|device| device.name.as_str()));
+        let cause = format!("--with local leaves out {who}: {}", group[0].cause);
+        found.push(DoctorFinding::note("local", cause, group[0].obstacle.advice()));
     }
     found
 }

@@ -100,6 +100,11 @@ pub fn takes_env_blob(version: &str) -> bool {
     !is_before_0_3(version) && !["0.3.", "0.4.", "0.5."].iter().any(|release| version.starts_with(release))
 }
 
+/// Whether this version can offer the software of its device, for `--with local`.
+pub fn offers_views(version: &str) -> bool {
+    takes_env_blob(version) && !version.starts_with("0.6.")
+}
+
 /// Whether this version submits the runs of a schedule that needs 0.3.0, and lets older devices have them.
 pub fn submits_unguarded_runs(version: &str) -> bool {
     version.starts_with("0.3.")

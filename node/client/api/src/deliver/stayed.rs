@@ -61,11 +61,6 @@ pub fn unfound_program(output: &str) -> Option<&str> {
     unfound_by_other_programs(output).find(|name| find_program(name).is_some())
 }
 
-fn program_hint(output: &str) -> Option<String> {
-    let name = unfound_program(output)?;
-    Some(format!("the command has not found `{name}`; for your shell's program of that name, add --with local:{name}"))
-}
-
 impl GivenFlags {
     /// The advice for a program in a local virtual environment.
     pub const fn environment_advice(self) -> &'static str {
@@ -119,11 +114,7 @@ impl GivenFlags {
             return Some(hint);
         }
 
-        let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
-        else {
-            return if self.has_software { program_hint(&text) } else { None };
-        };
-
+        let path = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))?;
         let name = shell_word(&path.to_string_lossy()).to_string();
         // `--here` leaves out the directories that are marked as caches, so only `--in` can send their files.
         let is_in_cache = path.ancestors().any(rc_node_tree::marks_itself);

@@ -3,6 +3,7 @@
 pub use rc_node_guess::words::variables::variable_of;
 
 use super::CommandSpec;
+use crate::prepare::local_view::travelling_variables;
 use rc_node_guess::shell::ShellLine;
 use rc_node_guess::shell::values::{WordUse, uses};
 use rc_node_guess::words::variables::unsent_variables;
@@ -32,7 +33,8 @@ impl CommandSpec {
         // As in `env NAME=VALUE sh -c LINE`, or `env -u NAME`.
         let before_line = &argv[..line_at.unwrap_or(0)];
         let entries = self.env.keys().chain(payload_env.keys()).chain(&self.secrets).chain(&payload_secrets);
-        let entries = entries.chain(before_line);
+        let of_shell = travelling_variables(&self.with);
+        let entries = entries.chain(before_line).chain(&of_shell);
         let sent: Vec<_> = entries.map(|entry| variable_of(entry)).collect();
 
         unsent_variables(&line, &sent).into_iter().filter_map(notice_if_exported).collect()

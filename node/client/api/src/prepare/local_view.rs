@@ -11,12 +11,18 @@ use std::time::SystemTime;
 use rc_node_base::durable::{self, Survives};
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::file_system::directory_builder;
-use rc_node_model::command::local_view::{VIEWS_DIR, ViewId, ViewOffer};
+use rc_node_model::command::local_view::{VIEWS_DIR, ViewId, ViewOffer, ViewRef};
 
 /// An entry that makes its directory an environment of Python or conda.
 const ENVIRONMENT_MARKS: [&str; 2] = ["pyvenv.cfg", "conda-meta"];
 /// npm installs a project's software here.
 const NODE_MODULES: &str = "node_modules";
+
+/// The names of this shell's variables that travel with these entries of `--with`.
+pub fn travelling_variables(with: &[String]) -> Vec<String> {
+    let Some(_) = ViewRef::among(with) else { return Vec::new() };
+    variables::divide(std::env::vars_os()).0.into_iter().map(|(name, _)| name).collect()
+}
 
 /// The offer of this process's shell.
 #[derive(Debug)]
@@ -47,6 +53,26 @@ impl ShellOffer {
         let age = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         offer.created_ns = i64::try_from(age.as_nanos()).unwrap_or(i64::MAX);
         Self { offer, kept_variables }
+    }
+
+    /// Whether a command would find this program without a question.
+    pub fn has_program(&self, program: &Path) -> bool {
+        let is_offered = |path: &Path| self.offer.paths.iter().any(|offered| path.starts_with(offered));
+        let dir = program.parent().and_then(|dir| dir.canonicalize().ok());
+        dir.is_some_and(|dir| is_system_path(&dir) || dir.starts_with("/opt") || is_offered(&dir))
+    }
+
+    /// The lines of `--dry-run`. They have no values of variables.
+    pub fn describe(&self) -> String {
+        let mut text = "--with local\n  offered: the programs, libraries and settings of the system\n".to_owned();
+        text.extend(self.offer.paths.iter().map(|path| format!("  offered: {}\n", path.display())));
+
+        let sent = Vec::from_iter(self.offer.shell.variables.iter().map(|(name, _)| name.as_str()));
+        text += &format!("  variables that go along: {}\n", sent.join(" "));
+        if !self.kept_variables.is_empty() {
+            text += &format!("  variables that stay here: {}\n", self.kept_variables.join(" "));
+        }
+        text
     }
 
     /// Leaves the offer in the node's data directory, where it must outlast a power cut like the job's tasks.

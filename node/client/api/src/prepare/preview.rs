@@ -7,6 +7,7 @@ use crate::describe::{CommandSpec, DataSpec};
 use crate::stored::LocalSource;
 use rc_node_base::units::show_size;
 use rc_node_model::command::data_entry::{DataEntry, without_login};
+use rc_node_model::command::local_view::{LOCAL_SOFTWARE, ViewRef};
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::task::privacy::PRIVATE_NAMES_VARIABLE;
 use rc_node_tree::EntryKind;
@@ -64,11 +65,12 @@ impl CommandSpec {
         }
 
         let variables = Vec::from_iter(self.env.keys().filter(|name| *name != PRIVATE_NAMES_VARIABLE).cloned());
+        let with = ViewRef::among(&self.with).map_or_else(|| self.with.clone(), |_| vec![LOCAL_SOFTWARE.to_owned()]);
         let lists = [
             ("cwd", self.cwd.as_slice()),
             ("env", &variables),
             ("secret", &self.secrets),
-            ("with", &self.with),
+            ("with", &with),
             ("out", &self.outs),
         ];
         for (flag, values) in lists {

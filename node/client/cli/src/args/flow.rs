@@ -183,8 +183,8 @@ pub(crate) struct RunFlags {
 /// The flag for the software of a flow's commands.
 #[derive(Args, Debug)]
 pub(crate) struct FlowSoftware {
-    /// Install this for each command that has no `with` of its own, as `exec --with` does; may be repeated
-    #[arg(long, value_name = "PACKAGE|local:PROGRAM|@FILE")]
+    /// Give this software to each command that has no `with` of its own, as `exec --with` does; may be repeated
+    #[arg(long, value_name = "local|PACKAGE|@FILE")]
     pub(crate) with: Vec<String>,
 }
 

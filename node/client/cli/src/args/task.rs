@@ -29,8 +29,8 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 #[command(group = clap::ArgGroup::new("lasting").args(["volume", "here"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("copied").args(["checkpoint", "volume", "here"]).multiple(true))]
 pub(crate) struct CommandFlags {
-    /// Install this for the command: local: and a program of this shell such as local:hugo, a conda-forge package such as ffmpeg or python=3.13, a Debian package such as apt:latexmk, a wheel such as pip:pillow, an npm package such as npm:prettier, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated. Or a container image alone, such as image:python:3.13 or image:./saved.tar (experimental: no published image has been tried); without a command its entrypoint runs, and `-- {entrypoint} ARGS` gives that arguments
-    #[arg(long, value_name = "PACKAGE|local:PROGRAM|@FILE", help_heading = "Software")]
+    /// Give the command software. `local` alone lends it the programs, libraries and variables of this shell, on Linux devices with this architecture. Or install a package: local: and a program of this shell such as local:hugo, a conda-forge package such as ffmpeg or python=3.13, a Debian package such as apt:latexmk, a wheel such as pip:pillow, an npm package such as npm:prettier, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated. Or a container image alone, such as image:python:3.13 or image:./saved.tar (experimental: no published image has been tried); without a command its entrypoint runs, and `-- {entrypoint} ARGS` gives that arguments
+    #[arg(long, value_name = "local|PACKAGE|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
     /// Send the current directory, and install its Python project with the locked packages, as `uv run` does
     #[arg(long, conflicts_with = "script", help_heading = "Software")]

@@ -150,7 +150,8 @@ pub(crate) fn command_line(payload: &CommandPayload<'_>) -> String {
 
 /// Prints a part of the answer to `--dry-run`.
 pub(crate) fn print_preview(text: &str) -> Result<u8, CliError> {
-    FormatPrinter::stdout(OutputFormat::Table).text(&shown_lines(text)).map(|()| ExitKind::Ok.code())
+    let text = [text, &crate::prepare::local_view::take_preview()].concat();
+    FormatPrinter::stdout(OutputFormat::Table).text(&shown_lines(&text)).map(|()| ExitKind::Ok.code())
 }
 
 /// Names the mistakes that would make a command fail when nobody is watching.

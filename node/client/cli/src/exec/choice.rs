@@ -2,7 +2,7 @@
 
 use crate::error::ExitKind;
 use crate::interrupt::InterruptListener;
-use crate::progress::ProgressReporter;
+use crate::progress::{OpenQuestion, ProgressReporter};
 use std::io::IsTerminal;
 use tokio::sync::oneshot;
 
@@ -34,6 +34,7 @@ pub(crate) fn is_asked(interrupt: &InterruptListener) -> bool {
 
 /// Waits for an answer on the terminal. A second Ctrl-C cancels the command.
 pub(crate) async fn ask(interrupt: &mut InterruptListener, progress: &mut ProgressReporter) -> InterruptChoice {
+    let _open = OpenQuestion::begin();
     let keys = "press Ctrl-C again to cancel the command, Enter to keep watching it, or d and Enter to leave it in the background";
     progress.notice(&format!("\nrc-node: {keys}"));
     let (tell, line) = oneshot::channel();

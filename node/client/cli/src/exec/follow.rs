@@ -231,12 +231,19 @@ fn print_hints(
 ) {
     let OwnCommand { args, stager, .. } = own;
     let sent = FlagInputs { flags: &args.files, stager };
-    let hint = hints::shell(&args.argv, code)
-        .or_else(|| hints::repository(args))
-        .or_else(|| hints::missing_file(args, code, |path| sent.knows(path)))
-        .or_else(|| failure_hint(view, &[&seen.tail], &sent).map(|hint| hint.to_string()));
-    for hint in hint.into_iter().chain(crate::software::hint(view, args, stager)) {
-        progress.notice(&hint);
+    if let Some(advice) = crate::software::advice_for_shell(view, &seen.tail) {
+        // The output has it for a program that was not started, and the error for a command without an exit code.
+        if code.is_some() && crate::software::start_failure_for_shell(&seen.tail).is_none() {
+            progress.notice(&format!("rc-node: {advice}"));
+        }
+    } else {
+        let hint = hints::shell(&args.argv, code)
+            .or_else(|| hints::repository(args))
+            .or_else(|| hints::missing_file(args, code, |path| sent.knows(path)))
+            .or_else(|| failure_hint(view, &[&seen.tail], &sent).map(|hint| hint.to_string()));
+        for hint in hint.into_iter().chain(crate::software::hint(view, args, stager)) {
+            progress.notice(&hint);
+        }
     }
 
     if progress.is_terminal()
@@ -378,7 +385,8 @@ pub(crate) async fn finish(client: &ApiClient, view: &ResultView, seen: &Printed
         missing.print();
     }
     for remark in interruptions(view) {
-        ProgressReporter::stderr().notice(&remark.to_string());
+        let has_failed = view.status() != Some(Status::Completed);
+        ProgressReporter::stderr().notice(&crate::software::remark_for_shell(remark.to_string(), has_failed));
     }
 
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));

@@ -146,6 +146,7 @@ async fn tell_remarks(session: &mut NodeSession, view: &BatchView) {
     // An older node does not know the route.
     let remarks = session.client.call(BATCH_REMARKS.of(&view.batch_id)).await.unwrap_or_default();
     for text in remarks.lines() {
+        let text = crate::software::remark_for_shell(text, view.failed > 0);
         ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
     }
     if let Ok(Some(job)) = delivery_of(session, view).await {

@@ -210,7 +210,8 @@ impl PrintedLog {
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream != "stdout" {
                     self.stop_cause = self.stop_cause.or_else(|| stop_notice::cause_in(&bytes));
-                    self.err(&bytes);
+                    let advised = crate::software::start_failure_for_shell(&bytes);
+                    self.err(advised.as_ref().map_or(&bytes[..], String::as_bytes));
                 } else if self.command || self.wants_result {
                     self.out_once(Some(&bytes));
                 } else {

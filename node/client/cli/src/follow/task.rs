@@ -3,7 +3,7 @@
 use crate::client::{ApiClient, ClientError};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::progress::{ProgressReporter, transfers};
+use crate::progress::{OpenQuestion, ProgressReporter, transfers};
 use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
 use rc_node_client::follow::{InterruptionNotices, NoFitTimer, suspension_words};
@@ -226,8 +226,10 @@ impl WaitReasonReporter {
         if let Some(notice) = self.interruptions.of_lost_work(task) {
             progress.notice(&notice);
         }
+        // A command may wait for the answer to an open question, which says enough.
         if progress.is_mute()
-            && let Some(notice) = self.interruptions.of_rest(task)
+            && OpenQuestion::count() == 0
+            && let Some(notice) = self.interruptions.of_rest(task).or_else(|| self.interruptions.of_origin(task))
         {
             progress.notice(&notice);
         }

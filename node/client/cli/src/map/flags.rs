@@ -24,6 +24,7 @@ use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::variables::variable_of;
 use rc_node_client::describe::{input_name, patterns};
 use rc_node_client::prepare::JobOutline;
+use rc_node_client::prepare::local_view::travelling_variables;
 use rc_node_map::inputs::InputCache;
 use rc_node_map::layout::{FileFlags, OutsidePath, PlacedInput};
 use rc_node_map::mirror::ResultMirror;
@@ -121,7 +122,9 @@ pub(super) fn of_line(
     let hash = String::from(ShortHash::of(&identity.join(&0)));
     let label = format!("{} #{}", &line[..line.floor_char_boundary(NAME_CHARS_MAX)], &hash[..6]);
 
-    let sent: Vec<_> = files.env.iter().chain(&files.secrets).map(|entry| variable_of(entry)).collect();
+    let of_shell = travelling_variables(&files.with);
+    let sent: Vec<_> =
+        files.env.iter().chain(&files.secrets).chain(&of_shell).map(|entry| variable_of(entry)).collect();
     // JSON has braces of its own.
     let (unfilled, own_env): (Vec<_>, _) =
         files.env.iter().filter(|text| is_in(text)).cloned().partition(|text| text.contains('"'));

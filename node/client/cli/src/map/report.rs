@@ -404,7 +404,10 @@ impl MapReport {
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
         self.end_notices();
-        self.remarks.lines().iter().for_each(|text| self.progress.notice(&format!("rc-node: {text}")));
+        for text in self.remarks.lines() {
+            let text = crate::software::remark_for_shell(text, !self.failed_commands.is_empty());
+            self.progress.notice(&format!("rc-node: {text}"));
+        }
         let seconds = self.began.elapsed();
         let files = |count: usize| format!("{count} {}{}", self.noun, if count == 1 { "" } else { "s" });
         let mut text = match self.is_collecting {

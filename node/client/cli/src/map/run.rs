@@ -15,6 +15,7 @@ use crate::error::{CliError, ExitKind};
 use crate::exec::choice::{InterruptChoice, ask, is_asked};
 use crate::interrupt::InterruptListener;
 use crate::notices::NoticeKind;
+use crate::progress::OpenQuestion;
 use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -462,7 +463,8 @@ impl<'a> MapRun<'a> {
             Err(error) if error.exit == ExitKind::NoDaemon => {}
             looked => looked?,
         }
-        if self.delays.is_due(self.report.ended()) {
+        // A command may wait for the answer to an open question, which says enough.
+        if self.delays.is_due(self.report.ended()) && OpenQuestion::count() == 0 {
             let open = match self.role {
                 RunRole::Collecting => open_tasks(&mut session.client, &self.work.job_id()).await,
                 _ => Vec::from_iter(self.work.tasks.borrow().values().cloned()),

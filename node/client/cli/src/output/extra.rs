@@ -17,7 +17,8 @@ impl DisplayedExtra {
     pub(super) fn of(extra: Option<&RawValue>) -> Self {
         let fields = extra.and_then(|extra| serde_json::from_str(extra.get()).ok());
         let mut fields: BTreeMap<&str, &RawValue> = fields.unwrap_or_default();
-        fields.retain(|field, _| !["name", "labels"].contains(field));
+        // `view` repeats `with` of the payload.
+        fields.retain(|field, _| !["name", "labels", "view"].contains(field));
         let metadata = TaskMetadata::decode(extra.map_or("", RawValue::get).as_bytes());
         let (name, labels) = (metadata.name.read(), metadata.labels.read().unwrap_or_default());
         let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();

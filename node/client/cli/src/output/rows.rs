@@ -7,6 +7,7 @@ use rc_node_model::api::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
     SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
+use rc_node_model::command::local_view::as_typed;
 use rc_node_model::reasons::{
     CodedReason, PastSuspension, ReasonKind, Repetition, listed_words, optional_words, words_or,
 };
@@ -371,7 +372,7 @@ impl DetailCard for TaskDetail {
                 ),
             ),
             ("requirements", StyledCell::new(super::flags::flags(&self.requirements))),
-            ("payload", StyledCell::some(self.payload.as_ref().map(|raw| clip(raw.get(), wide)))),
+            ("payload", StyledCell::some(self.payload.as_ref().map(|raw| clip(&as_typed(raw.get()), wide)))),
         ];
 
         let saved = self.checkpoint.iter().flat_map(|view| checkpoint::lines(view, style));

@@ -23,7 +23,8 @@ pub(super) fn step(fact: &str) -> &str {
 /// An error in a table: of a Python traceback only the exception, which its other lines would hide.
 pub(crate) fn error_line(error: &ErrorView) -> String {
     let exception = rc_node_guess::errors::python::exception(&error.message);
-    format!("{}: {}", error.class, exception.unwrap_or(&error.message))
+    let advised = crate::software::with_shell_advice(&error.message);
+    format!("{}: {}", error.class, exception.or(advised.as_deref()).unwrap_or(&error.message))
 }
 
 /// The address of a device as people write it and `--peer` takes it, `192.168.1.7:4001`; others stay as they are.

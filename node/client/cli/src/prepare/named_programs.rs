@@ -1,5 +1,6 @@
 //! Reads from a command which programs of the user's shell it needs. Asks no device.
 
+use super::local_view;
 use super::python_imports::{self, PythonImports};
 use crate::args::CommandFlags;
 use crate::error::CliError;
@@ -94,6 +95,8 @@ impl NamedPrograms {
     /// Expands `--with`. Debian's system hides the device's programs, so where `local:` has led to it, the other programs
     /// of the command come along.
     pub(super) fn expand(&self, flags: &mut CommandFlags, paths: Option<&NodePaths>) -> Result<(), CliError> {
+        local_view::check_flags(flags, &Vec::from_iter(self.all.iter().map(String::as_str)), paths)?;
+
         let typed = flags.with.clone();
         let is_all_local = !flags.project && typed.iter().all(|value| value.starts_with(LOCAL));
         expand_projects(flags, paths)?;

@@ -4,6 +4,7 @@
 //! Nobody has asked for that software, so it must take nothing away. It is marked, so that the node removes it for devices
 //! that cannot install it, and a device leaves it out if it would hide a program there.
 
+use super::local_view;
 use super::named_programs::NamedPrograms;
 use crate::args::CommandFlags;
 use crate::client::ApiClient;
@@ -426,7 +427,12 @@ fn warn_of_missing(findings: &ProgramFindings, wanted: &WantedNames) {
             Some(module) => format!("has Python's module `{module}`"),
             None => format!("can start `{name}`"),
         };
-        tell(&[format!("no device that is online {lack}; {}", advice(name, wanted))]);
+        let program = wanted.get(name).and_then(|program| find_program(program.as_ref()?));
+        let advice = match program.is_some_and(|program| local_view::would_help(Some(&program))) {
+            true => "add --with local".to_owned(),
+            false => advice(name, wanted),
+        };
+        tell(&[format!("no device that is online {lack}; {advice}")]);
     }
 }
 

@@ -1,9 +1,13 @@
 //! Completes the advice for a program or a Python module that no device has: only this device knows the user's own files.
 
 use crate::args::ExecArgs;
+use crate::deliver::task_result::command_output;
+use crate::prepare::local_view::would_help;
 use rc_node_client::deliver::{OutputFiles, unfound_program};
 use rc_node_client::describe::input_name;
+use rc_node_client::describe::software_lists::find_program;
 use rc_node_client::prepare::InputStager;
+use rc_node_guess::errors::missing_program::lacked;
 use rc_node_model::api::ResultView;
 use rc_node_model::command::result::{MissingSoftware, ResultOutput};
 use rc_node_model::command::software_request::MissingModule;
@@ -15,6 +19,10 @@ use std::path::{Path, PathBuf};
 /// Most directory entries that the search for a module looks at.
 const ENTRIES_MAX: usize = 5_000;
 const UNSENT: &str = "send it with --in, to where Python looks for it, or this folder with --here";
+/// The advice about anything that this shell has and a device lacks.
+const USE_SHELL: &str = "to run it with the software of this shell, use --with local";
+/// The start of the error of a command whose program was not started, and of the line that its device prints for it.
+const UNSTARTED: &str = "cannot start `";
 
 /// The message of a command's error. For a module of the user, it says which file to send.
 pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
@@ -22,6 +30,10 @@ pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
         // The first release accepts a task with any payload.
         return format!("{}; restart it with this version of rc-node", crate::error::NO_SOFTWARE);
     }
+    if let Some(advice) = advice_for_shell(view, command_output(view).as_ref().map_or(&[], |output| output.stderr())) {
+        return advice;
+    }
+
     let has_folder = OutputFiles::of(view.result.as_deref()).withheld.is_some();
     // In `map`, the input of another command has stayed at home.
     let unsure = "Python does not look there, or it has not gone along; --in sends it to every command";
@@ -37,17 +49,72 @@ pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> 
     Some(format!("rc-node: {}", with_own_module(message, Some(missing(view)?), sent.collect(), advice)))
 }
 
+/// A device's error about a missing program or module with `--with local` as its advice, if that would help. The device
+/// cannot know that, and has advised packages.
+pub(crate) fn with_shell_advice(message: &str) -> Option<String> {
+    let (lack, _) = message.split_once(" (")?;
+    let unstarted = || Some(MissingSoftware::Program(unstarted_program(message)?));
+    match compat::missing_software(message).or_else(unstarted)? {
+        MissingSoftware::Program(name) => {
+            would_help(Some(&find_program(&name)?)).then(|| format!("{lack} ({USE_SHELL})"))
+        }
+        MissingSoftware::Module(name) => (would_help(None) && find(&name, Vec::new()).is_none())
+            .then(|| format!("{lack} (if your shell's Python has it, use --with local)")),
+        _ => None,
+    }
+}
+
+/// The same for a piece of a command's error output, if that is its device's line about a program that it cannot start.
+pub(crate) fn start_failure_for_shell(stderr: &[u8]) -> Option<String> {
+    let message = str::from_utf8(stderr.strip_prefix(b"rc-node: ")?).ok()?.strip_suffix('\n')?;
+    let is_of_device = message.starts_with(UNSTARTED) && !message.contains('\n');
+    is_of_device.then(|| with_shell_advice(message))?.map(|advised| format!("rc-node: {advised}\n"))
+}
+
+/// The same for any failure for lack of software, also one that only this error output shows.
+pub(crate) fn advice_for_shell(view: &ResultView, stderr: &[u8]) -> Option<String> {
+    let message = &view.error.as_ref()?.message;
+    if missing(view).is_some() || message.starts_with(UNSTARTED) {
+        return with_shell_advice(message);
+    }
+
+    let stderr = String::from_utf8_lossy(stderr);
+    if let Some(name) = unfound_program(&stderr) {
+        return would_help(Some(&find_program(name)?))
+            .then(|| format!("{message}, and cannot find `{name}` ({USE_SHELL})"));
+    }
+    let code = i32::try_from(command_output(view)?.return_code?).ok()?;
+    (lacked(&[], "", code, &stderr).is_some() && would_help(None))
+        .then(|| format!("{message}, and lacks a program or a library (if it works in this shell, use --with local)"))
+}
+
+/// A remark about a repeated attempt, whose device may have advised `local:PROGRAM`. If `--with local` would help, that is the
+/// advice. The remarks of work that `has_failed` then have none, because its error has it.
+pub(crate) fn remark_for_shell(remark: String, has_failed: bool) -> String {
+    let Some((lack, advice)) = remark.split_once(" (") else { return remark };
+    let Some((_, advised)) = advice.split_once("--with local:") else { return remark };
+    let program = advised.split([' ', ';', ',', ')']).next().and_then(find_program);
+    if !program.is_some_and(|program| would_help(Some(&program))) {
+        return remark;
+    }
+    if has_failed { lack.to_owned() } else { format!("{lack} ({USE_SHELL})") }
+}
+
 /// The program that a failed command with this output has not found.
 pub(crate) fn missed_program(view: &ResultView, output: &[u8]) -> Option<String> {
     match missing(view) {
         Some(MissingSoftware::Program(name)) => Some(name),
-        _ => unstarted_program(view).or_else(|| unfound_program(&String::from_utf8_lossy(output)).map(str::to_owned)),
+        _ => view
+            .error
+            .as_ref()
+            .and_then(|error| unstarted_program(&error.message))
+            .or_else(|| unfound_program(&String::from_utf8_lossy(output)).map(str::to_owned)),
     }
 }
 
-/// The first word of a command that its device could not start.
-fn unstarted_program(view: &ResultView) -> Option<String> {
-    let (name, _) = view.error.as_ref()?.message.strip_prefix("cannot start `")?.split_once('`')?;
+/// The first word of a command that its device could not start, from its error.
+fn unstarted_program(message: &str) -> Option<String> {
+    let (name, _) = message.strip_prefix(UNSTARTED)?.split_once('`')?;
     Some(name.to_owned())
 }
 

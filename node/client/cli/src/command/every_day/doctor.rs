@@ -6,12 +6,15 @@ mod settings;
 use crate::args::DoctorArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle};
+use crate::prepare::local_view;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_doctor::{DoctorFinding, DoctorInputs, FirewallKind, findings, firewall_hint, here};
 use rc_node_model::api::{PeerView, TroubleSeverity};
+use rc_node_model::command::local_view::VIEWS_DIR;
+use rc_node_model::reasons::ViewSurvey;
 use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SOFTWARE, TROUBLES, TroublesQuery};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -84,7 +87,20 @@ async fn ask(paths: &NodePaths) -> Result<DoctorInputs, CliError> {
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
-    Ok(DoctorInputs { status, peers, checkup, software, troubles, firewall: FirewallKind::find() })
+    let views = views(paths, &mut session).await;
+    Ok(DoctorInputs { status, peers, checkup, software, troubles, views, firewall: FirewallKind::find() })
+}
+
+/// The devices by whether they can use `--with local`. Empty if none can, unless the user has tried that flag.
+async fn views(paths: &NodePaths, session: &mut NodeSession) -> ViewSurvey {
+    if !local_view::is_possible_here() {
+        return ViewSurvey::default();
+    }
+
+    let survey = local_view::survey(&mut session.client, &[], &[]).await.unwrap_or_default();
+    let mut files = paths.data_dir.join(VIEWS_DIR).read_dir().into_iter().flatten().flatten();
+    let is_of_interest = !survey.able.is_empty() || files.any(|file| file.path().extension() == Some("offer".as_ref()));
+    if is_of_interest { survey } else { ViewSurvey::default() }
 }
 
 fn stopped(paths: &NodePaths) -> DoctorFinding {

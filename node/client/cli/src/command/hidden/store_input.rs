@@ -5,6 +5,7 @@ use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::prepare::local_view;
 use crate::prepare::programs::ProgramSupply;
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions, walk, walk_without_targets};
@@ -15,6 +16,7 @@ use rc_node_client::describe::CommandSpec;
 use rc_node_client::prepare::{
     InputStager, JobOutline, add_folder_hints, below_home, folder_links, folder_origin, folder_summary, prepare,
 };
+use rc_node_model::command::local_view::LOCAL_SOFTWARE;
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -46,6 +48,12 @@ pub(crate) struct StoreInputArgs {
     /// Print the packages for this value of --with
     #[arg(long)]
     as_entry: Option<String>,
+    /// With --as-entry=local: also offer this path; may be repeated
+    #[arg(long)]
+    offer: Vec<PathBuf>,
+    /// With --as-entry=local: the task names its devices
+    #[arg(long)]
+    pinned: bool,
     /// Print the packages and the variables of --project, for the current directory
     #[arg(long)]
     as_project: bool,
@@ -89,6 +97,12 @@ pub(crate) async fn store_input(paths: &NodePaths, args: StoreInputArgs) -> Resu
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
     if let Some(task) = &args.for_task {
         let with = prepare_task(paths, task, args.keyed).await?;
+        return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
+    } else if args.as_entry.as_deref() == Some(LOCAL_SOFTWARE) {
+        if args.pinned {
+            local_view::note_named_devices();
+        }
+        let with = crate::software::of_shell(paths, args.offer)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     } else if let Some(value) = args.as_entry.or_else(|| args.as_software.then(|| format!("@{}", args.path.display())))
     {

@@ -2,7 +2,7 @@
 //! no device can run them.
 
 use crate::client::ApiClient;
-use crate::progress::ProgressReporter;
+use crate::progress::{OpenQuestion, ProgressReporter};
 use crate::software::SoftwareProgress;
 use rc_node_client::follow::{DelayWatch, JobFollower, JobStall, NO_FIT_AFTER, open_tasks};
 use std::time::Duration;
@@ -35,7 +35,10 @@ impl BatchStallDetector {
 
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, client: &mut ApiClient, job: &JobFollower, progress: &mut ProgressReporter) {
-        self.delays.examine_job(client, &job.view).await.iter().for_each(|text| progress.notice(text));
+        // A command may wait for the answer to an open question, which says enough.
+        if OpenQuestion::count() == 0 {
+            self.delays.examine_job(client, &job.view).await.iter().for_each(|text| progress.notice(text));
+        }
 
         if !job.is_idle() {
             *self = Self { said: self.said, delays: std::mem::take(&mut self.delays), ..Self::default() };

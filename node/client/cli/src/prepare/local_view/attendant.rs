@@ -1,5 +1,6 @@
-//! Answers the node's [`ViewEvent`]s while a verb runs: asks the user about private files, and names those that a command
-//! has not got. A thread listens on a socket beside the offer, so no verb has to know of it.
+//! Answers the node's [`ViewEvent`]s while a verb runs: asks the user about private files, names those that a command has
+//! not got, and advises packages for the devices that are left out. A thread listens on a socket beside the offer, so no
+//! verb has to know of it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -7,51 +8,66 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixListener as BlockingListener;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use rc_node_base::locks::locked;
-use rc_node_base::units::show_size;
 use rc_node_model::command::local_view::{VIEWS_DIR, ViewEvent, ViewId, WantedPath};
+use rc_node_model::reasons::ViewSurvey;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
-use super::TerminalUse;
-use crate::dialog::{is_interactive, typed_line};
+use super::question::{self, GrantAnswer};
+use super::{ViewPurpose, ViewUse, kept_dirs, survey, used_software};
+use crate::dialog::is_interactive;
 use crate::progress::ProgressReporter;
 
 /// A notice that is older at the end of the job may have scrolled away, so the summary repeats it.
 const FRESH_NOTICE_TIME: Duration = Duration::from_secs(5);
 /// Limit on the notices that are printed one by one.
 const NOTICES_MAX: usize = 20;
-/// The size of a directory is counted for at most this time.
-const COUNTING_TIME_MAX: Duration = Duration::from_secs(1);
+/// The list of the files that a command has read may come this much later than its result.
+const USED_DELAY_MAX: Duration = Duration::from_millis(1500);
 
 struct AttendantState {
-    terminal: TerminalUse,
+    data_dir: PathBuf,
+    config_file: Option<PathBuf>,
+    /// The files that the job's first command has read.
+    used: Option<Vec<PathBuf>>,
     /// `None` unless the attendant runs.
     socket: Option<PathBuf>,
     /// The first withheld path of each grant, and the time at which the user was told of it.
     withheld: BTreeMap<String, (WantedPath, Option<Instant>)>,
 }
 
-static STATE: Mutex<AttendantState> =
-    Mutex::new(AttendantState { terminal: TerminalUse::None, socket: None, withheld: BTreeMap::new() });
+static STATE: Mutex<AttendantState> = Mutex::new(AttendantState {
+    data_dir: PathBuf::new(),
+    config_file: None,
+    used: None,
+    socket: None,
+    withheld: BTreeMap::new(),
+});
+/// Signals that `used` has been set in [`STATE`].
+static USED_ARRIVED: Condvar = Condvar::new();
+/// The survey of a job that leaves devices out, until the user has got the flags for them. Locked before [`STATE`].
+static UNADVISED: Mutex<Option<&'static ViewSurvey>> = Mutex::new(None);
 
 fn notice(text: &str) {
     ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
 }
 
-pub(super) fn set_terminal_use(terminal: TerminalUse) {
-    locked(&STATE).terminal = terminal;
+/// Whether the terminal is free for questions and notices while commands run.
+fn has_terminal() -> bool {
+    ViewUse::current().purpose == ViewPurpose::Followed
 }
 
-/// Starts to listen. If that fails, nobody is asked, and the commands print the notices themselves.
-pub(super) fn start(data_dir: &Path, id: ViewId) {
+/// Starts to listen. If that fails, nobody is asked, and the commands print the notices themselves. `mixed` is the survey
+/// if the user has been told of left-out devices.
+pub(super) fn start(data_dir: &Path, id: ViewId, config_file: Option<PathBuf>, mixed: Option<&'static ViewSurvey>) {
+    *locked(&UNADVISED) = mixed.filter(|survey| !survey.able.is_empty());
     let mut state = locked(&STATE);
-    if state.terminal == TerminalUse::None {
-        return;
-    }
+    state.data_dir = data_dir.to_owned();
+    state.config_file = config_file;
 
     let dir = data_dir.join(VIEWS_DIR);
     let listen = || {
@@ -69,6 +85,11 @@ pub(super) fn start(data_dir: &Path, id: ViewId) {
 
 /// Stops to take notices, and prints the summary.
 pub(super) fn finish() {
+    if locked(&UNADVISED).is_some() {
+        drop(USED_ARRIVED.wait_timeout_while(locked(&STATE), USED_DELAY_MAX, |state| state.used.is_none()));
+        advise_packages();
+    }
+
     let mut state = locked(&STATE);
     let Some(socket) = state.socket.take() else { return };
     // The node removes old files, too.
@@ -112,6 +133,10 @@ async fn answer(node: UnixStream) -> io::Result<()> {
             }
         },
         ViewEvent::Withheld(wanted) => note_withheld(wanted),
+        ViewEvent::Used(files) => {
+            note_used(files);
+            true
+        }
         _ => false,
     };
     node.write_all(answer.to_string().as_bytes()).await
@@ -121,7 +146,7 @@ async fn answer(node: UnixStream) -> io::Result<()> {
 fn note_withheld(wanted: WantedPath) -> bool {
     let mut state = locked(&STATE);
     if state.socket.is_some() && !state.withheld.contains_key(&wanted.grant_word) {
-        let is_told_now = state.terminal == TerminalUse::Free && state.withheld.len() < NOTICES_MAX;
+        let is_told_now = has_terminal() && state.withheld.len() < NOTICES_MAX;
         if is_told_now {
             notice(&wanted.notice());
         }
@@ -132,33 +157,46 @@ fn note_withheld(wanted: WantedPath) -> bool {
 
 /// Asks the user whether the job may read a private path.
 async fn ask(wanted: &WantedPath) -> bool {
-    let Some(grant) = &wanted.grant else { return false };
-    if locked(&STATE).terminal != TerminalUse::Free || !is_interactive() {
-        return false;
-    }
+    let Some(grant) = wanted.grant.as_ref().filter(|_| has_terminal() && is_interactive()) else { return false };
 
-    let WantedPath { shown, grant_word, .. } = wanted;
-    notice(&format!("the command wants {shown}. Let this job read {grant_word} ({})? [y]es or [N]o", size_of(grant)));
-    let answer = typed_line().await.unwrap_or_default();
-    matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
+    let answer = question::ask(wanted, grant).await;
+    if answer == GrantAnswer::Always {
+        let config_file = locked(&STATE).config_file.clone();
+        let saved = config_file.ok_or_else(|| "there is no home directory".into());
+        notice(&match saved.and_then(|file| kept_dirs::add(&file, grant)) {
+            Ok(()) => format!("added {} to the setting local_dirs", wanted.grant_word),
+            Err(why) => format!("only this job may read it, because the setting local_dirs was not saved: {why}"),
+        });
+    }
+    answer != GrantAnswer::No
 }
 
-/// The size of a file or a directory, for people.
-fn size_of(path: &Path) -> String {
-    let began = Instant::now();
-    let mut bytes = 0;
-    let mut open = vec![path.to_owned()];
-    while let Some(path) = open.pop() {
-        if began.elapsed() > COUNTING_TIME_MAX {
-            return format!("more than {}", show_size(bytes));
-        }
-        match path.symlink_metadata() {
-            Ok(about) if about.is_dir() => {
-                open.extend(path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()))
-            }
-            Ok(about) => bytes += about.len(),
-            Err(_) => {}
-        }
+/// Takes in the files that the first command has read.
+fn note_used(files: Vec<PathBuf>) {
+    let mut state = locked(&STATE);
+    used_software::save(&state.data_dir, &files);
+    state.used = Some(files);
+    drop(state);
+    USED_ARRIVED.notify_all();
+
+    if has_terminal() {
+        std::thread::spawn(advise_packages);
     }
-    show_size(bytes)
+}
+
+/// Names the flags with which the left-out devices could help, once. Blocks, also while another thread does so.
+fn advise_packages() {
+    let mut unadvised = locked(&UNADVISED);
+    let Some(files) = locked(&STATE).used.clone() else { return };
+    let Some(survey) = unadvised.take() else { return };
+
+    let devices = survey::names(&survey.left_out);
+    notice(&match used_software::flags(&files) {
+        flags if flags.is_empty() => {
+            format!(
+                "the command has used no packages of this device, so {devices} may be able to help without --with local"
+            )
+        }
+        flags => format!("to let {devices} help, replace --with local by {flags}"),
+    });
 }

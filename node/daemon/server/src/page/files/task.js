@@ -191,6 +191,9 @@ async function follow(id, output, signal) {
   await lines(response, write)
 }
 
+// The client has replaced `local` in `with` by the id of its offer.
+const asTyped = (json) => json.replace(/"local-view:\w+:[0-9a-f]{32}:[0-9a-f]{32}"/g, '"local"')
+
 const commandOf = ({ payload, extra }) => {
   // The script that `map` has written stays in the payload.
   if (payload?.command && typeof extra?.labels?.map === "string") return extra.labels.map.replace(/ #\w+$/, "")
@@ -236,7 +239,7 @@ export function task(body, query, signal) {
         "details",
         {},
         el("summary", {}, t("Payload")),
-        el("pre", { tabindex: 0 }, visible(JSON.stringify(now.payload, null, 2) ?? "").slice(0, OUTPUT_MAX)),
+        el("pre", { tabindex: 0 }, visible(asTyped(JSON.stringify(now.payload, null, 2) ?? "")).slice(0, OUTPUT_MAX)),
       ),
     )
   }

@@ -4,7 +4,6 @@
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
 use crate::command::CliVerb;
 use crate::error::CliError;
-use crate::prepare::local_view::TerminalUse;
 use crate::prepare::private_variables;
 use crate::prepare::programs::{ProgramSupply, expand_software};
 use crate::progress::ProgressReporter;
@@ -99,15 +98,6 @@ pub(crate) async fn expand_flags(
         }
         _ => SOFTWARE,
     })
-}
-
-/// The use that a verb makes of the terminal while its commands run.
-pub(crate) fn terminal_use(verb: &CliVerb) -> TerminalUse {
-    match verb {
-        CliVerb::StoreInput(_) => TerminalUse::None,
-        CliVerb::Exec(args) if args.terminal || args.pipes => TerminalUse::Command,
-        _ => TerminalUse::Free,
-    }
 }
 
 /// The policy for the programs of a verb's command; `None` if that does not take them from its device.

@@ -1,0 +1,50 @@
+//! The setting `local_dirs`: the private paths that every job may read. The node has no use for it, so it needs no restart.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use rc_node_config::{SettingsLayer, read_file};
+
+/// The paths in this configuration file.
+pub(super) fn read(config_file: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    checked(read_file(config_file, false)?.local_dirs)
+}
+
+fn checked(local_dirs: Option<Vec<String>>) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    if local_dirs.is_none() {
+        return Ok(Vec::new());
+    }
+    let layer = SettingsLayer { local_dirs, name: Some("device".to_owned()), ..SettingsLayer::default() };
+    Ok(layer.resolve(PathBuf::new(), None)?.local_dirs)
+}
+
+/// Adds a path to the setting.
+#[cfg(target_os = "linux")]
+pub(super) fn add(config_file: &Path, path: &Path) -> Result<(), Box<dyn Error>> {
+    use rc_node_config::edit::{ConfigFile, SettingKey};
+
+    let file = ConfigFile::open(config_file, true)?;
+    let mut dirs = file.settings(&file.text)?.local_dirs.unwrap_or_default();
+    dirs.push(path.to_string_lossy().into_owned());
+
+    // TOML reads a list of JSON strings. `SettingKey::to_toml` would split a path at its commas.
+    let text = file.text.with(&SettingKey::find("local_dirs")?, Some(&serde_json::to_string(&dirs)?));
+    let text = text.ok_or("that part of the file needs an editor")?;
+    checked(file.settings(&text)?.local_dirs)?;
+    Ok(file.save(&text)?)
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_path_is_added_whole_and_the_rest_of_the_file_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("config.toml");
+    assert!(read(&file).unwrap().is_empty());
+
+    std::fs::write(&file, "# mine\n[policy]\ncharge_only = \"off\"\n").unwrap();
+    let paths = ["/srv/db", "/srv/a, \"b\""].map(PathBuf::from);
+    paths.iter().for_each(|path| add(&file, path).unwrap());
+    assert!(add(&file, "/".as_ref()).is_err(), "the node would not start with it");
+    assert_eq!(read(&file).unwrap(), paths);
+    assert!(std::fs::read_to_string(&file).unwrap().contains("# mine\n"));
+}
