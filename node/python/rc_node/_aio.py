@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Callable, Literal, overload
 
-from . import _calls, _command, _compat, _inputs, _trace
+from . import _calls, _command, _compat, _inputs, _shell, _trace
 from ._calls import ApiCall, given, part, query
 from ._errors import RequestRefused, StillRunning
 from ._fields import Argv, EventFilters, Files, Input, RunOptions, StoredTaskFields, TaskFields, TaskFilters, Unpack
@@ -94,17 +94,25 @@ class AsyncClient:
                 raise
         return await self._submit(accepted, wait, prefer)
 
+    async def _with_offer(self, tasks: list[Any]) -> list[Any]:
+        if not any(map(_shell.wants_shell, tasks)):
+            return tasks
+        return await self._wire.work(_shell.with_offer, tasks, self._wire.address.data)
+
     async def submit(self, /, task_type: str, payload: Any = None, **fields: Unpack[TaskFields]) -> str:
         """Submits a task and returns its id. ``fields`` are those of a task in JSON, e.g. ``priority="high"``."""
-        return str((await self._submit(_calls.task(task_type, payload, **fields)))["task_id"])
+        [task] = await self._with_offer([_calls.task(task_type, payload, **fields)])
+        return str((await self._submit(task))["task_id"])
 
     async def submit_all(self, tasks: Iterable[Mapping[str, Any]]) -> list[str]:
         """Submits tasks, each a mapping with the fields of a task in JSON: all of them, or none."""
-        return [view["task_id"] for view in await self.request("POST", "/v1/tasks", list(tasks))]
+        listed = await self._with_offer(list(tasks))
+        return [view["task_id"] for view in await self.request("POST", "/v1/tasks", listed)]
 
     async def call(self, /, task_type: str, payload: Any = None, **fields: Unpack[TaskFields]) -> Any:
         """Submits a task, waits for it and returns its result. Raises ``TaskFailed`` if it does not complete."""
-        result = TaskOutcome.read(await self._submit(_command.call(task_type, payload, fields), _FIRST_WAIT_SECONDS))
+        [task] = await self._with_offer([_command.call(task_type, payload, fields)])
+        result = TaskOutcome.read(await self._submit(task, _FIRST_WAIT_SECONDS))
         return (result if result.ended else await self.wait(result.task_id)).whole()
 
     async def result(self, task_id: str, timeout: float | None = None) -> Any:
@@ -225,6 +233,7 @@ class AsyncClient:
         With ``here``, it starts in a copy of the current directory, and what it changes there is changed here.
 
         ``software`` names what the cluster installs for it, as ``--with`` does: ``["ffmpeg", "pip:pillow>=10"]``.
+        With ``["local"]``, it has the programs, libraries and variables of this process instead.
         ``secrets`` names secrets of the cluster, as ``--secret`` does: ``["API_KEY", "DEPLOY_KEY:id"]``.
         ``project`` is ``--project``, and ``cache`` is ``--cache``: ``["npm:.npm"]``.
 
@@ -260,7 +269,7 @@ class AsyncClient:
         idempotency_key: str | None = None,
     ) -> SubmittedBatch:
         """Submits up to 1,000,000 tasks as one batch; ``task_ids`` has at most the first 10,000."""
-        fields, listed = given(name=name, description=description), list(tasks)
+        fields, listed = given(name=name, description=description), await self._with_offer(list(tasks))
         if len(listed) <= _JSON_TASKS_MAX:
             return SubmittedBatch.read(await self._post("/v1/batches", {**fields, "tasks": listed}, idempotency_key))
 
@@ -273,6 +282,7 @@ class AsyncClient:
         self, /, flow: Mapping[str, Any], *, idempotency_key: str | None = None, **variables: Any
     ) -> SubmittedBatch:
         """Submits tasks that use each other's results: a flow as the manual describes it, and its variables."""
+        flow = await self._wire.work(_shell.flow_with_offer, flow, self._wire.address.data)
         body = {**flow, "set": variables} if variables else dict(flow)
         return SubmittedBatch.read(await self._post("/v1/flows", body, idempotency_key))
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Union
 from urllib.parse import parse_qs
 
-from . import _calls, _here, _inputs
+from . import _calls, _here, _inputs, _shell
 from ._continued import MOUNTS_NOTICE, STOP_NOTICE, ContinuingRun, RepeatedRun
 from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
 from ._fields import Argv, Files, Input
@@ -262,7 +262,12 @@ async def run(
     """Runs a command. If it is interrupted, it cancels the command."""
     keeps_files = fields.get("keep_files", False) is not False
     began_ns = time.time_ns()
-    if inputs.here and inputs.options.node and not inputs.project:
+    if _shell.LOCAL in payload.get("with", []):
+        software = [*payload["with"], *(["the project"] if inputs.project else [])]
+        paths = [source for _, source in sources(inputs.data) if isinstance(source, Path)]
+        is_pinned = _shell.names_devices(fields)
+        payload["with"] = await api._wire.work(_shell.offer, software, inputs.options.node, paths, is_pinned)
+    elif inputs.here and inputs.options.node and not inputs.project:
         # Starts the node, if none runs.
         await api.node()
         draft = _calls.task("command", payload, **fields)

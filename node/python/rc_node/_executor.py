@@ -30,6 +30,7 @@ from ._pool._job import JobOptions, JobPacker, PackedJob, PreparedCall
 from ._pool._second_try import SecondTries
 from ._rerun import CallTraits
 from ._results import Json, TaskOutcome
+from ._shell import names_devices
 from ._wire import finish
 
 T = TypeVar("T")
@@ -65,6 +66,9 @@ class Executor(BaseExecutor):
 
     The first argument is ``max_workers``, or the ``Client`` to use. ``mp_context`` has no effect. The devices need
     Python, and owners who allow commands. ``fields`` are those of a task, e.g. ``requirements``.
+
+    With ``software=["local"]``, calls run in this very Python with all its modules, on Linux devices with this
+    architecture.
 
     ``software`` names packages that the cluster installs in the versions that this program has. ``packages`` names
     installed packages of plain Python, which travel as they are. ``data`` names files and directories that travel
@@ -129,6 +133,7 @@ class Executor(BaseExecutor):
         options.is_one_process = max_workers == 1 and not max_tasks_per_child
         self._traits = options.traits = CallTraits.of(fields)
         options.backup = backup
+        options.is_pinned = names_devices(fields)
         self._packer = JobPacker(client or Client(), options)
         self._client = self._packer.client
         self._own = None if client else self._client

@@ -60,7 +60,7 @@ class ClusterBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
             options["env"] = {**(options.get("env") or {}), **threads}
 
         # The jobs are objects of joblib, so the devices need it.
-        where = "software" if options.get("software") else "packages"
+        where = "software" if set(listed(options.get("software"))) - {"local"} else "packages"
         options[where] = [*listed(options.get(where)), "joblib"]
 
         # joblib submits only a few jobs ahead, and importing scikit-learn takes longer than most of them.

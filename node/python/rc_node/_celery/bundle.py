@@ -110,7 +110,7 @@ class WorkerBundle:
                 self._uploads.forget()
             wanted = tuple(tuple(listed(fields.pop(name, None))) for name in ("software", "packages"))
             if wanted not in self._software:
-                self._software[wanted] = _packages.chosen(self._client, *wanted)
+                self._software[wanted] = _packages.chosen(self._client, wanted[0], wanted[1])
             software, archives = self._software[wanted]
             archives = [_packages.runtime(True), _packages.archive(self._celery, False), *archives]
             project = self._project(fields)
@@ -123,7 +123,8 @@ class WorkerBundle:
         names = [entry["path"] for entry in code]
         fields.pop("data", None)
         env, warm = {**self._variables, **(fields.pop("env", None) or {})}, fields.pop("warm", None)
-        payload: Json = {"argv": [fields.pop("python", "python3"), *self._flags, "-c", _LOADER, *names]}
+        python = _packages.interpreter(fields.pop("python", "python3"), wanted[0])
+        payload: Json = {"argv": [python, *self._flags, "-c", _LOADER, *names]}
         more = {"with": software, "secrets": listed(fields.pop("secrets", None)), "out": [ANSWER_FILE]}
         more.update(input_fields([*code, *large], self._has_data))
         payload.update({name: value for name, value in more.items() if value})

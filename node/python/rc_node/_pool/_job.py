@@ -62,6 +62,8 @@ class JobOptions:
     traits: CallTraits = field(default_factory=CallTraits)
     #: The task may use files of the device, so fewer absolute paths lead into the copy.
     has_device_files: bool = False
+    #: The task names its devices.
+    is_pinned: bool = False
     #: The standard pool would run all calls in one process.
     is_one_process: bool = False
     #: The job is one call in a task that nobody sends again; it fails if the call raises.
@@ -124,7 +126,9 @@ class JobPacker:
 
     def __init__(self, client: Client, options: JobOptions) -> None:
         self.client, self._options = client, options
-        self._software, self._archives = _packages.chosen(client, listed(options.software), listed(options.packages))
+        software = listed(options.software)
+        self._software, self._archives = _packages.chosen(client, software, listed(options.packages), options.is_pinned)
+        self._python = _packages.interpreter(options.python, software)
         self._named = [os.path.abspath(path) for path in listed(options.data)]
         for path in self._named:
             os.stat(path)
@@ -380,7 +384,7 @@ class JobPacker:
         if warm:
             env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
             fields = self._without_shared(setting, job, files, fields)
-        job.payload = {"argv": [self._options.python, *settings.flags, "-c", _LOADER, *archives]}
+        job.payload = {"argv": [self._python, *settings.flags, "-c", _LOADER, *archives]}
         job.payload["out"] = ["**" if self._options.passes_files else RESULTS]
         more = {"env": env, "with": self._software, **input_fields([*files.values(), *libraries, *large], uses_data)}
         job.payload.update({name: value for name, value in more.items() if value})

@@ -16,7 +16,7 @@ from pathlib import Path
 from types import CodeType
 from typing import TYPE_CHECKING, Any
 
-from .. import _inputs
+from .. import _inputs, _shell
 from .._worker.rebuild import PACKAGES
 from . import _archive_cache, _modules
 
@@ -98,15 +98,26 @@ def pinned(software: Iterable[str], verbatim: Iterable[str] = ()) -> tuple[list[
     return words, local
 
 
-def chosen(client: Client, software: Sequence[str], packages: Iterable[str]) -> tuple[list[str], list[bytes]]:
-    """The ``with`` and the archives for these arguments of an executor."""
+def chosen(
+    client: Client, software: Sequence[str], packages: Iterable[str], is_pinned: bool = False
+) -> tuple[list[str], list[bytes]]:
+    """The ``with`` and the archives for these arguments of an executor. One that ``is_pinned`` names its devices."""
     data = client._wire.address.data
+    if _shell.LOCAL in software:
+        # The devices see all installed packages, so none has to travel.
+        return _shell.offer(software, data, _shell.interpreter_paths(), is_pinned), []
+
     own = list(filter(_inputs.is_local, software))
     expanded = _inputs.with_files(own, _inputs.StoreOptions(data, is_confirmed=False))
 
     words, local = pinned([entry for entry in software if entry not in own], expanded)
     both = [(tuple(packages), True), (tuple(local), False)]
     return words, [archive(*which, data) for which in both if which[0]]
+
+
+def interpreter(python: str, software: Iterable[str]) -> str:
+    """The program that runs the calls. With the software of this device, the default is the caller's own Python."""
+    return sys.executable if python == "python3" and _shell.LOCAL in software else python
 
 
 def _tree(directory: Path, name: str) -> Iterator[tuple[str, str]]:
