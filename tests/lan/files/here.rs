@@ -34,7 +34,7 @@ fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
 
     lan.hosts[1..].iter().for_each(|host| host.hide("tac"));
     let (_, said) = received(1, "rc-node map 'sleep 0.2; tac {} > /dev/null' x00* x01*");
-    assert!(said.contains("cannot find `tac`") && said.contains("add --with local:tac"), "{said}");
+    assert!(said.contains("cannot find `tac`") && said.contains("this shell, use --with local)"), "{said}");
 }
 
 #[test]
