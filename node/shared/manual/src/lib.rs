@@ -157,6 +157,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "running-commands": "output, exit codes, terminals"
         "files": "inputs and results of commands, directories, data, caches"
         "undoing": "restore the files that a run has changed"
+        "with-local": "the software of your shell on other Linux devices"
         "software-details": "sources of packages, versions, mirrors, disk space"
         "images": "commands and services in a container image, without Docker"
         "many-files-details": "replacement strings, lists of values, differences from GNU parallel"
