@@ -43,7 +43,6 @@ impl ShellOffer {
 
         let mut paths = software_paths(&search_path, here.as_deref(), &home);
         let mut offer = ViewOffer::default();
-        offer.shell.dirs_in_folder = outermost(paths.iter().filter(|path| is_dir_below(path, here.as_deref())));
         paths.extend(named.into_iter().flat_map(|path| path.canonicalize()).filter(|path| path.to_str().is_some()));
         offer.paths = outermost(&paths);
 
@@ -83,10 +82,6 @@ impl ShellOffer {
         directory_builder(0o700).recursive(true).create(data_dir.join(VIEWS_DIR))?;
         durable::replace(&id.offer_file(data_dir), &serde_json::to_vec(&self.offer)?, 0o600, Survives::PowerCut)
     }
-}
-
-fn is_dir_below(path: &Path, dir: Option<&Path>) -> bool {
-    dir.is_some_and(|dir| path != dir && path.starts_with(dir)) && path.is_dir()
 }
 
 /// The sorted paths without those that lie in another one.

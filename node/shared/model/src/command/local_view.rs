@@ -140,8 +140,6 @@ pub struct ShellState {
     pub offered: Vec<(PathBuf, bool)>,
     /// The exported variables that travel.
     pub variables: Vec<(String, String)>,
-    /// The offered directories below the current one, such as `.venv`. The copy of `--here` may lack them.
-    pub dirs_in_folder: Vec<PathBuf>,
 }
 
 /// The software that a user's shell offers to one job, besides the public files of the system.
