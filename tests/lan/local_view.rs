@@ -1,5 +1,6 @@
 //! `--with local` on hosts that lack the laptop's programs. The laptop's own shell is the oracle.
 
+mod advice;
 mod failures;
 mod privacy;
 mod programs;

@@ -10,7 +10,6 @@ mod hardware;
 mod household;
 mod images;
 mod images_of_0_5;
-mod local_advice;
 mod local_view;
 mod manual;
 mod network;

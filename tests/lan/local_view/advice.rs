@@ -263,7 +263,7 @@ fn python_programs_offer_their_own_interpreter() {
     let site = "$(echo env/lib/python3*/site-packages)";
     attic.run("python3 -m venv --without-pip env");
     attic.run(&format!("cp -r {}/rc_node {site}; echo 'WORD = \"a\"' > {site}/only_here.py", lan.shared().display()));
-    attic.write("work/job.py", include_str!("local_advice.py"));
+    attic.write("work/job.py", include_str!("advice.py"));
     let said = says(attic, "PLANTED=word timeout 120 ~/env/bin/python job.py", 0, &["numpy cannot be added"]);
     assert!(!said.contains("cellar"), "{said}");
 }
