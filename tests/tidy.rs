@@ -95,6 +95,8 @@ fn nothing_knows_whose_machine_it_was_written_on() {
         |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/shared/config/src/paths.rs";
     let knows = |(name, text): &(String, String)| {
         let places = ["\"/root/", "\"/home/", "\"/tmp/"];
+        // Homebrew has this prefix on every Linux.
+        let text = text.replace("/home/linuxbrew/.linuxbrew", "");
         let place = places.iter().find(|place| !may(name) && text.contains(**place));
         place.map(|place| format!("{name}: {place}"))
     };

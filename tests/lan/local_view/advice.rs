@@ -1,4 +1,4 @@
-//! What the user of `--with local` is told and asked: left-out devices, refusals, questions, waits and hints.
+//! The notices and questions of `--with local`: left-out devices, refusals, questions, waits and hints.
 
 use crate::cookbook::repository;
 use crate::testbed::host::Host;

@@ -65,6 +65,9 @@ impl std::fmt::Display for ViewWait {
     }
 }
 
+/// Learns what a command waits for.
+pub type WaitObserver = Box<dyn Fn(Option<&ViewWait>) + Send + Sync>;
+
 /// The attempt for which a view is opened.
 pub struct ViewAttempt {
     /// Its task.
@@ -76,7 +79,7 @@ pub struct ViewAttempt {
     /// Cancelled when the attempt has to end.
     pub cancel: CancellationToken,
     /// Called when the command begins a long wait, and with `None` when that ends.
-    pub on_wait: Box<dyn Fn(Option<&ViewWait>) + Send + Sync>,
+    pub on_wait: WaitObserver,
 }
 
 /// The state that the requests of one command share.

@@ -144,9 +144,9 @@ mod tests {
     use rc_node_sandbox::own_paths::PathGuard;
 
     fn rules() -> AccessRules {
-        let own = OwnPaths::new([("/home/ada/bin/node".into(), PathGuard::Hidden)], &[]);
-        let offered = ["/home/ada/bin", "/home/ada/.ssh", "/tmp/venv"].map(PathBuf::from).into();
-        AccessRules::new("/home/ada".as_ref(), offered, Arc::new(own))
+        let own = OwnPaths::new([("/users/ada/bin/node".into(), PathGuard::Hidden)], &[]);
+        let offered = ["/users/ada/bin", "/users/ada/.ssh", "/var/tmp/venv"].map(PathBuf::from).into();
+        AccessRules::new("/users/ada".as_ref(), offered, Arc::new(own))
     }
 
     #[test]
@@ -160,14 +160,14 @@ mod tests {
             ("/etc/cron.d/backup", Hidden, Hidden),
             ("/etc/pip.conf", Hidden, Hidden),
             ("/etc/passwd", Hidden, Hidden),
-            ("/home/ada/bin/look", Offered, Offered),
-            ("/home/ada/bin/node/identity", Hidden, Hidden),
-            ("/home/ada/binary", Private, Private),
-            ("/home/ada/.ssh/id_ed25519", Hidden, Hidden),
+            ("/users/ada/bin/look", Offered, Offered),
+            ("/users/ada/bin/node/identity", Hidden, Hidden),
+            ("/users/ada/binary", Private, Private),
+            ("/users/ada/.ssh/id_ed25519", Hidden, Hidden),
             ("/proc/self/environ", Hidden, Hidden),
             ("/srv/films/a.mkv", Private, Private),
-            ("/tmp/a", Hidden, Hidden),
-            ("/tmp/venv/pyvenv.cfg", Offered, Offered),
+            ("/var/tmp/a", Hidden, Hidden),
+            ("/var/tmp/venv/pyvenv.cfg", Offered, Offered),
         ] {
             assert_eq!(
                 [true, false].map(|is_public| rules().access(path.as_ref(), is_public)),
@@ -179,10 +179,10 @@ mod tests {
 
     #[test]
     fn the_user_is_never_asked_for_a_directory_of_everything() {
-        for dir in ["/", "/home", "/home/ada", "/home/ada/.config", "/var", "/usr/bin"] {
+        for dir in ["/", "/users", "/users/ada", "/users/ada/.config", "/var", "/usr/bin"] {
             assert!(!rules().may_grant(dir.as_ref()), "{dir}");
         }
-        for dir in ["/home/ada/db", "/home/ada/.config/radicale", "/srv"] {
+        for dir in ["/users/ada/db", "/users/ada/.config/radicale", "/srv"] {
             assert!(rules().may_grant(dir.as_ref()), "{dir}");
         }
     }

@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_notice_has_a_flag_that_the_shell_reads() {
-        let home = Path::new("/home/ada");
+        let home = Path::new("/users/ada");
         let wanted = WantedPath::new(&home.join("my db/a.txt"), Some(&home.join("my db")), home);
         assert!(wanted.notice().ends_with("add --data ~/'my db'"), "{}", wanted.notice());
         assert!(WantedPath::new(home, None, home).notice().starts_with("the command has listed ~ "));

@@ -181,7 +181,7 @@ pub(super) fn take_owned(files: &mut BTreeSet<PathBuf>) -> PackageUse {
 fn package_use(owners: &BTreeSet<&str>, all: &InstalledPackages<'_>) -> PackageUse {
     let mut packages = PackageUse::default();
     for (name, package) in all {
-        // Of alternatives, the first one is installed.
+        // apt installs the first of several alternatives.
         let required = package.depends.split(',').filter_map(|relation| names_in(relation).next());
         packages.dependencies.insert((*name).to_owned(), required.map(str::to_owned).collect());
         if package.is_essential || *name == "mawk" {
