@@ -71,7 +71,7 @@ fn a_newcomer_types_the_lines_that_need_no_internet() {
     rc_rig::needs!(Program("make"));
     let users = Newcomers::new(3);
     let mut lines = typed_lines();
-    lines.retain(|line| !line.contains("--with"));
+    lines.retain(|line| !line.contains("--with") || line.contains("--with local "));
     type_readme(&users, &lines);
 }
 

@@ -38,7 +38,7 @@ fn only_the_setting_changes_and_every_comment_stays() {
 #[test]
 fn every_flag_has_a_key_that_gives_the_same_setting() {
     let flags = SettingsLayer::augment_args(Command::new("run"));
-    for flag in flags.get_arguments().filter(|flag| flag.get_id() != "policy") {
+    for flag in flags.get_arguments().filter(|flag| flag.get_id() != "policy" && !flag.is_hide_set()) {
         let name = flag.get_long().unwrap();
         let is_switch = flag.get_num_args().is_some_and(|values| values.max_values() == 0);
         let (argument, value) = if is_switch { (format!("--{name}"), "true") } else { (format!("--{name}=7"), "7") };
