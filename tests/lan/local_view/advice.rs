@@ -133,20 +133,20 @@ fn refusals_and_previews_store_nothing() {
 /// Runs a line on a terminal, and types each answer when its question has appeared. Returns the screen.
 fn answered(host: &Host, line: &str, answers: &[(&str, &str)]) -> String {
     let mut shell = host.shell(&format!("{SHELL} exec timeout 60 script -qec \"stty cols 500; {line}\" /dev/null"));
-    let mut script = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut keyboard = script.stdin.take().unwrap();
+    let mut script = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script starts");
+    let mut keyboard = script.stdin.take().expect("it is piped");
 
     let mut answers = answers.iter().peekable();
     let mut screen = String::new();
-    for shown in BufReader::new(script.stdout.take().unwrap()).lines().map(Result::unwrap) {
+    for shown in BufReader::new(script.stdout.take().expect("it is piped")).lines().map_while(Result::ok) {
         screen += &format!("{shown}\n");
         if let Some((_, keys)) = answers.next_if(|(question, _)| shown.contains(question)) {
             // Progress reports would come twice in this time.
             std::thread::sleep(Duration::from_millis(1200));
-            keyboard.write_all(keys.as_bytes()).unwrap();
+            keyboard.write_all(keys.as_bytes()).expect("the terminal is open");
         }
     }
-    script.wait().unwrap();
+    script.wait().expect("script has started");
     assert_eq!(answers.next(), None, "{screen}");
     screen
 }

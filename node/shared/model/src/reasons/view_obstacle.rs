@@ -236,7 +236,8 @@ mod tests {
 
     #[test]
     fn each_obstacle_has_its_cause_and_its_remedy() {
-        let table: [(fn(&mut Capacity), &str, &str); 7] = [
+        type DeviceChange = fn(&mut Capacity);
+        let table: [(DeviceChange, &str, &str); 7] = [
             (|it| unable(it).platform = "android".to_owned(), "system is android", "with --with instead)"),
             (|it| unable(it).arch = "aarch64".to_owned(), "architecture, aarch64", "with --with instead)"),
             (|it| it.permissions.clear(), "older than 0.7.0", "| once it runs a newer rc-node"),

@@ -12,7 +12,7 @@ use crate::session::NodePaths;
 
 const HELP: &str = "see `rc-node help with-local`";
 
-fn is_local(value: &String) -> bool {
+fn is_local(value: &str) -> bool {
     value.trim() == LOCAL_SOFTWARE
 }
 
@@ -22,7 +22,7 @@ fn refused(why: impl Into<String>) -> CliError {
 
 /// Checks the flags of a command that starts these programs.
 pub(crate) fn check_flags(flags: &CommandFlags, programs: &[&str], paths: Option<&NodePaths>) -> Result<(), CliError> {
-    if !flags.with.iter().any(is_local) {
+    if !flags.with.iter().any(|value| is_local(value)) {
         return Ok(());
     }
     check_place(paths, programs).map_err(|why| refused(why.0))?;
@@ -45,7 +45,7 @@ pub(crate) fn check_flags(flags: &CommandFlags, programs: &[&str], paths: Option
 
 /// Checks the flags of a command with `--script`.
 pub(crate) fn check_script(flags: &CommandFlags) -> Result<(), CliError> {
-    if flags.with.iter().any(is_local) {
+    if flags.with.iter().any(|value| is_local(value)) {
         return Err(refused(
             "--script installs packages, and --with local installs nothing; write --here -- python3 SCRIPT",
         ));
