@@ -127,6 +127,22 @@ fn a_command_with_several_names_of_a_file_has_one_file() {
 }
 
 #[test]
+fn an_input_that_is_only_read_is_a_copy_of_its_own() {
+    let desk = NodeWithWorkDir::new();
+    let cases = [
+        ("rc-node exec --in a --in ./a:orig --out a -- sh -c 'sort orig > a'; cat a", "1 2"),
+        ("ln a b; rc-node exec --in a --in b:orig --out a --out orig -- sh -c 'sort orig > a'; cat a", "1 2"),
+        ("rc-node exec --in a:one --in ./a:two -- sh -c 'echo x >> one; cat two'", "2 1"),
+        ("rc-node exec --in a --in latest --out a.gz -- sh -c 'cmp a latest && gzip a'; zcat a.gz", "2 1"),
+        ("rc-node map 'cmp {} latest && gzip -k {}' a; zcat a.gz", "2 1"),
+    ];
+    for (number, (script, printed)) in cases.iter().enumerate() {
+        let prepare = format!("mkdir {number}; cd {number}; seq 2 -1 1 > a; ln -s a latest");
+        assert_eq!(desk.run(&format!("{prepare}; {script}")), *printed, "{script}");
+    }
+}
+
+#[test]
 fn watch_does_not_take_its_own_change_of_a_hard_link_for_a_new_file() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir in; echo 0 > in/a; ln in/a in/b");

@@ -53,6 +53,11 @@ impl SentFile {
         Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0), has_twin: false }
     }
 
+    /// Whether it has kept the name of this local file.
+    pub(super) fn has_name_of(&self, local: &Path) -> bool {
+        self.listed_name().is_some_and(|name| Path::new(name).file_name() == local.file_name())
+    }
+
     /// Its path, if `in` can hold it.
     pub fn listed_name(&self) -> Option<&str> {
         std::str::from_utf8(&self.name.0).ok().filter(|name| name.len() <= PATH_BYTES_MAX)
@@ -61,6 +66,9 @@ impl SentFile {
 
 /// Finds the sent files whose local paths lead to one file. Marks them, and returns the value of [`InputDetails::twins`].
 /// A path that is sent under two names gives two copies, so it has no twins.
+///
+/// Pass only the files that come back under their own names. Others stay copies, because a hard link has effects of its own:
+/// gzip refuses it, and `sort orig > a` empties both names.
 pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
     let mut by_file = BTreeMap::<_, Vec<usize>>::new();
     for (at, (path, sent)) in files.iter().enumerate().filter(|_| files.len() > 1) {

@@ -130,15 +130,14 @@ impl MapJob<'_> {
         Ok(files)
     }
 
-    /// Finds the files that are one local file, among the command's own files and those that each command names. The target
-    /// of `mv {} out/` stays a copy, because `mv` refuses to move a file onto itself.
+    /// Finds the files that are one local file, among the command's own files. The target of `mv {} out/` stays a copy,
+    /// because `mv` refuses to move a file onto itself.
     fn twins(&mut self) -> Vec<FileLink> {
         let mut files = Vec::new();
         for GivenFile { named, sent, .. } in &mut self.given {
-            let is_wanted = named.is_common || self.layout.own_index(&named.path).is_some();
+            let is_own = self.layout.own_index(&named.path).is_some();
             // A file that went along inside a directory has no name of its own on the device.
-            if let Some(sent) = sent.as_mut().filter(|sent| is_wanted && sent.name.0 == self.layout.there(&named.path))
-            {
+            if let Some(sent) = sent.as_mut().filter(|sent| is_own && sent.name.0 == self.layout.there(&named.path)) {
                 files.push((named.local_path().as_path(), sent));
             }
         }
