@@ -136,7 +136,7 @@ fn a_missing_program_is_noticed_when_it_is_started() {
 
 #[test]
 #[ignore = "needs sandbox level 2 and awk"]
-fn a_program_that_no_device_has_gives_no_empty_result() {
+fn an_empty_result_names_the_program_that_no_device_has() {
     let (trio, programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);
     let mine = format!("{}/mine", programs.path().display());
@@ -153,7 +153,10 @@ fn a_program_that_no_device_has_gives_no_empty_result() {
         "env /opt/none/fancy {} | sort > {.}.out",
     ] {
         let said = map(line);
-        assert!(said.code == 1 && said.err.contains("failed: the shell cannot find `"), "{line}\n{said:?}");
+        assert!(
+            said.code == 0 && said.err.matches("files are empty, and it has not found `").count() == 1,
+            "{line}\n{said:?}"
+        );
     }
 
     // These lines do without the program.
@@ -164,23 +167,8 @@ fn a_program_that_no_device_has_gives_no_empty_result() {
         "env nowhere | cat {} - > {.}.out",
     ] {
         let said = map(line);
-        assert_eq!((said.code, &*said.out), (0, "1\n"), "{line}\n{said:?}");
+        assert_eq!((said.code, &*said.out, said.err.contains("are empty")), (0, "1\n", false), "{line}\n{said:?}");
     }
-}
-
-#[test]
-#[ignore = "needs sandbox level 2"]
-fn a_program_that_awk_starts_goes_along_once_it_was_missed() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = crate::trio::device(&dir, "attic", &["--allow", "command,software"]);
-    node.start();
-    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
-
-    let place = Workplace::new(&node);
-    place.ok(r"mkdir mine; printf '#!/bin/sh\necho fancy\n' > mine/fancy; chmod +x mine/fancy; echo 1 > a.in");
-    place.ok(r#"echo '{ system("fancy") }' > each.awk"#);
-    let map = "PATH=$PATH:$PWD/mine rc-node map 'awk -f each.awk {} > {.}.out' a.in; cat a.out";
-    assert_eq!(place.ok(map), "fancy\n");
 }
 
 #[test]

@@ -30,8 +30,6 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) stderr: &'a str,
     /// The text of the scripts for which a shell has reported a missing program.
     pub(crate) scripts: &'a str,
-    /// The program for lack of which the result of a successful command is wrong.
-    pub(crate) unstarted: Option<&'a str>,
     /// Whether the system has killed any process for memory meanwhile; `None` if it does not say.
     pub(crate) has_system_killed: Option<bool>,
     /// The command's memory fell at the moment of such a kill.
@@ -108,8 +106,7 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     }
     // With `--with local`, the user's shell lacks the same programs, and the command ends as it would there.
     if facts.software.view().is_none()
-        && let Some(program) =
-            missing_program::lacked(facts.argv, facts.scripts, code, stderr).or(facts.unstarted.map(Some))
+        && let Some(program) = missing_program::lacked(facts.argv, facts.scripts, code, stderr)
     {
         let cause = Some(if code == 0 { RerunCause::MissingInPipeline } else { RerunCause::MissingProgram });
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
@@ -158,7 +155,6 @@ mod tests {
                     stdout: "",
                     stderr,
                     scripts: "",
-                    unstarted: None,
                     has_system_killed,
                     was_hit: false,
                     peak_bytes: VICTIM_BYTES_MIN,

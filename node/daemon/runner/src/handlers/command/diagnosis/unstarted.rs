@@ -1,19 +1,16 @@
-//! Notices that a command has succeeded with empty files, because it could not start a program of the user's shell.
+//! Warns that a command has succeeded with empty files, and has not found a program of the user's shell.
 //!
 //! `env jq . a | sort > b` exits with 0 without `jq`. A placeholder only sends the command to a device with the program, if
-//! there is one, and an absolute path finds no placeholder. A script may also do well without a program, such as a
-//! notifier. So the command fails only if all that it has written is empty.
+//! there is one, and an absolute path finds no placeholder. But a script may do well without a program, as
+//! `notify; touch done` does. Only its user can tell the two apart, so the command keeps its exit code and gets a notice.
 
 use std::collections::BTreeSet;
 
-use rc_node_guess::errors::missing_program::{has_alternative, reported, reported_by_env, unfound_by_other_programs};
-use rc_node_handler::TaskContext;
+use rc_node_guess::errors::missing_program::{reported, reported_by_env, unfound_by_other_programs};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command::result::CommandResult;
-use rc_node_model::task_types::command::CheckedCommand;
 
-use super::{missing, unequipped};
 use crate::handlers::command::CommandHandler;
-use crate::handlers::command::inputs::files::WorkDirSnapshot;
 
 /// Whether a command has written files, and neither they nor its standard output have a byte.
 fn has_only_empty_files(CommandResult { output, files }: &CommandResult) -> bool {
@@ -26,13 +23,18 @@ fn has_only_empty_files(CommandResult { output, files }: &CommandResult) -> bool
 }
 
 impl CommandHandler {
-    /// The program for lack of which the files of a successful command are empty.
-    pub(crate) async fn unstarted_program(
-        &self,
-        ctx: &TaskContext,
-        (command, inputs): (&CheckedCommand, &WorkDirSnapshot),
-        result: &CommandResult,
-    ) -> Option<String> {
+    /// Adds the warning to the output of a successful command.
+    pub(crate) async fn warn_of_unstarted_program(&self, ctx: &TaskContext, result: &mut CommandResult) {
+        let Some(program) = self.unstarted_program(ctx, result).await else { return };
+        let warning = format!(
+            "rc-node: the command's files are empty, and it has not found `{program}`, which your shell has; \
+             if it needs that program, add --with local, or its package\n"
+        );
+        ctx.output(OutputStream::Stderr, warning.as_bytes());
+        result.output.stderr.push_str(&warning);
+    }
+
+    async fn unstarted_program(&self, ctx: &TaskContext, result: &CommandResult) -> Option<String> {
         let stderr = &result.output.stderr;
         let by_starters = stderr.lines().filter_map(|line| reported(line).or_else(|| reported_by_env(line)));
         let programs = BTreeSet::from_iter(by_starters.chain(unfound_by_other_programs(stderr)));
@@ -40,10 +42,8 @@ impl CommandHandler {
             return None;
         }
 
-        let scripts = missing::input_texts(inputs, &unequipped::named_in(command, inputs).scripts);
         for program in programs {
-            let is_optional = has_alternative(command.argv.iter().chain(&scripts), program);
-            if !is_optional && self.is_in_users_shell(ctx, program).await {
+            if self.is_in_users_shell(ctx, program).await {
                 return Some(program.to_owned());
             }
         }

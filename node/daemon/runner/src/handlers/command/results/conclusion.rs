@@ -127,11 +127,6 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
-        let mut unstarted = None;
-        if code == 0 && !inputs.is_reused && payload.agent.is_none() {
-            unstarted = self.unstarted_program(ctx, (&payload, &inputs), &result).await;
-        }
-
         let stdout = &result.output.stdout;
         let stderr = &result.output.stderr;
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
@@ -144,7 +139,6 @@ impl CommandHandler {
             stdout,
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
-            unstarted: unstarted.as_deref(),
             has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
             was_hit: ended.was_hit,
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
@@ -161,6 +155,9 @@ impl CommandHandler {
                 if self.ask_for_rerun(ctx, &payload, RerunCause::MissingInPipeline, Some(program)).await {
                     return Err(TaskError::task(missing::elsewhere(program)).with_result(result.to_value()));
                 }
+            }
+            if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
+                self.warn_of_unstarted_program(ctx, &mut result).await;
             }
             return Ok(result.to_value());
         };
