@@ -99,6 +99,11 @@ fn inputs_and_secrets_are_at_their_places_in_the_home_directory() {
     for (line, printed) in [
         ("cd work; rc-node exec FLAGS --here --in ../other/a -- sh -c 'greet $(cat ../other/a)'", "hello input"),
         ("rc-node exec FLAGS --in other/a -- sh -c 'cat ~/other/a'", "input"),
+        ("rc-node exec FLAGS --data ~/other -- sh -c 'ls -A; cat ~/other/a'", "input"),
+        ("rc-node exec FLAGS --data ~/other/a:b -- sh -c 'cat b ~/other/a'", "input\ninput"),
+        ("USER=ada rc-node exec FLAGS -- sh -c 'id -un; id -u root'", "ada\n0"),
+        (r#"bash -c 'hail() { greet "$@"; }; export -f hail; rc-node exec FLAGS -- hail "a  b"'"#, "hello a  b"),
+        (r#"bash -c 'hail() { greet "$@"; }; export -f hail; rc-node map FLAGS "hail {} | cat" ::: a'"#, "hello a"),
         ("rc-node exec FLAGS --secret NETRC:.netrc -- sh -c 'wc -c <~/.netrc'", "5"),
     ] {
         assert_eq!(laptop.run(&typed(&line.replace("FLAGS", ON_WORKER))), printed, "{line}");

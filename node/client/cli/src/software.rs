@@ -140,6 +140,10 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, paths: Option<&NodePaths
         _ => listed(value, paths).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned))),
     };
     flags.with = normalised(with_files(&flags.with, paths, read)?)?;
+    if ViewRef::among(&flags.with).is_some() {
+        // The view has such a path. A copy beside the user's files would end up in their archives and commits.
+        flags.data.retain(|text| !(Path::new(text).is_absolute() && Path::new(text).exists()));
+    }
 
     if !dirs.is_empty() {
         flags.env.extend(version_by_git().map(|version| format!("{PROJECT_VERSION_VARIABLE}={version}")));

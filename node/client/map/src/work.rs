@@ -33,6 +33,7 @@ use rc_node_client::describe::replacement::ReplacementString;
 use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::{CommandSpec, NO_HASH, SentFile, StdinSpec, list_files, stand_in};
 use rc_node_client::prepare::InputStager;
+use rc_node_client::prepare::local_view::has_travelling_functions;
 use rc_node_model::api::{GB_BYTES, ResultView};
 use rc_node_model::command::data_entry::DataEntry;
 use rc_node_model::command::inline_files::InlineInputs;
@@ -448,7 +449,7 @@ impl FileCommand {
         let unlisted = files.sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = unlisted.map(|(index, file)| (stand_in(index), &file.name));
         let script = layout.script(renamed, &files.hidden);
-        let payload = if self.template.needs_bash() {
+        let payload = if self.template.needs_bash() || has_travelling_functions(&self.spec.with) {
             CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script])
         } else {
             CommandPayload::of_line(script)

@@ -464,6 +464,8 @@ pub struct SystemRoot {
     pub overlay: Option<String>,
     /// The home directory in the program's account, if it is not the task's. Java and OpenSSH ignore `HOME`.
     pub home: Option<PathBuf>,
+    /// The name of the program's account, if it is not `task`. The system then has the account `root`, too.
+    pub login: Option<String>,
     /// Serves the files below the overlay, in place of `path`.
     #[cfg(target_os = "linux")]
     pub server: Option<std::sync::Arc<dyn RootServer>>,
@@ -491,6 +493,7 @@ impl SystemRoot {
             is_installing: false,
             overlay: None,
             home: None,
+            login: None,
             #[cfg(target_os = "linux")]
             server: None,
         }

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use rc_node_base::durable::{self, Survives};
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::file_system::directory_builder;
-use rc_node_model::command::local_view::{VIEWS_DIR, ViewId, ViewOffer, ViewRef};
+use rc_node_model::command::local_view::{FUNCTION_PREFIX, VIEWS_DIR, ViewId, ViewOffer, ViewRef};
 
 /// An entry that makes its directory an environment of Python or conda.
 const ENVIRONMENT_MARKS: [&str; 2] = ["pyvenv.cfg", "conda-meta"];
@@ -22,6 +22,12 @@ const NODE_MODULES: &str = "node_modules";
 pub fn travelling_variables(with: &[String]) -> Vec<String> {
     let Some(_) = ViewRef::among(with) else { return Vec::new() };
     variables::divide(std::env::vars_os()).0.into_iter().map(|(name, _)| name).collect()
+}
+
+/// Whether functions of this shell travel with these entries of `--with`. Only bash knows them.
+pub fn has_travelling_functions(with: &[String]) -> bool {
+    ViewRef::among(with).is_some()
+        && std::env::vars_os().any(|(name, _)| name.as_encoded_bytes().starts_with(FUNCTION_PREFIX.as_bytes()))
 }
 
 /// The offer of this process's shell.

@@ -116,11 +116,21 @@ impl AccessRules {
         self.system.iter().chain([&self.home]).any(|below| below != dir && below.starts_with(dir)) && dir != self.home
     }
 
+    /// The path for which the user is asked when a command wants a private directory, or a file in it. `None` if the
+    /// directory is not offered as a whole. A program's directory in `~/.cache` and its like is asked for once.
+    pub(super) fn grant_for(&self, dir: &Path) -> Option<PathBuf> {
+        let is_of_one_program = |dir: &&Path| dir.parent().is_some_and(|parent| self.is_shared(parent));
+        self.may_grant(dir).then(|| dir.ancestors().find(is_of_one_program).unwrap_or(dir).to_owned())
+    }
+
+    fn is_shared(&self, dir: &Path) -> bool {
+        SHARED_DIRS.iter().any(|shared| self.home.join(shared) == dir)
+    }
+
     /// Whether the user may be asked for a directory as a whole.
-    pub(super) fn may_grant(&self, dir: &Path) -> bool {
-        let is_shared = SHARED_DIRS.iter().any(|shared| self.home.join(shared) == dir);
+    fn may_grant(&self, dir: &Path) -> bool {
         let is_system = self.system.iter().any(|system| dir.starts_with(system)) && !dir.starts_with(&self.home);
-        !is_shared && !is_system && dir != self.home && !self.is_above_users(dir)
+        !self.is_shared(dir) && !is_system && dir != self.home && !self.is_above_users(dir)
     }
 }
 
@@ -180,10 +190,13 @@ mod tests {
     #[test]
     fn the_user_is_never_asked_for_a_directory_of_everything() {
         for dir in ["/", "/users", "/users/ada", "/users/ada/.config", "/var", "/usr/bin"] {
-            assert!(!rules().may_grant(dir.as_ref()), "{dir}");
+            assert_eq!(rules().grant_for(dir.as_ref()), None, "{dir}");
         }
         for dir in ["/users/ada/db", "/users/ada/.config/radicale", "/srv"] {
-            assert!(rules().may_grant(dir.as_ref()), "{dir}");
+            assert_eq!(rules().grant_for(dir.as_ref()), Some(dir.into()));
+        }
+        for dir in ["/users/ada/.cache/go-build", "/users/ada/.local/share/man"].map(Path::new) {
+            assert_eq!(rules().grant_for(&dir.join("a/b")).as_deref(), Some(dir));
         }
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn name(rules: &AccessRules, parent: &Path, name: &OsStr) -> Observed
         PathAccess::Private => match passage(entry) {
             Some(entry) => Observed::Found(entry),
             None if !dir.may_read(name) => Observed::Absent,
-            None => Observed::Private { grant: Some(if rules.may_grant(parent) { parent.to_owned() } else { path }) },
+            None => Observed::Private { grant: Some(rules.grant_for(parent).unwrap_or(path)) },
         },
     }
 }
@@ -88,7 +88,7 @@ pub(super) fn browse(rules: &AccessRules, path: &Path) -> io::Result<Observed<Da
         let is_private = |name: &OsStr| rules.access(&path.join(name), false) == PathAccess::Private;
         let names = OriginDir::open(path)?.names().unwrap_or_default();
         if names.iter().any(|name| listing.entry(name).is_none() && is_private(name)) {
-            return Ok(Observed::Private { grant: rules.may_grant(path).then(|| path.to_owned()) });
+            return Ok(Observed::Private { grant: rules.grant_for(path) });
         }
     }
     Ok(Observed::Found((listing, changed_ns)))

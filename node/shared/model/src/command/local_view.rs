@@ -20,6 +20,8 @@ pub const LOCAL_SOFTWARE: &str = "local";
 pub const VIEW_ENTRY: &str = "local-view:";
 /// The directory of the offers, in the data directory.
 pub const VIEWS_DIR: &str = "views";
+/// bash exports the function `f` as the variable `BASH_FUNC_f%%`.
+pub const FUNCTION_PREFIX: &str = "BASH_FUNC_";
 
 /// Identifies a view on its origin. It is random, and public like its task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -237,6 +237,10 @@ fn write_settings(site: &LaunchSite, launch: &LaunchMessage, dir: &Path) -> io::
     let [_, task_home, _] = launch.directories();
     let home = launch.home.as_deref().unwrap_or(&task_home);
     let mut settings = view::generated_settings(site.user.within_namespace(), home, HOST_NAME, launch.network);
+    if let Some(login) = &launch.login {
+        settings.retain(|(path, _)| !view::ACCOUNTS.contains(path));
+        settings.extend(view::named_accounts(site.user.within_namespace(), login, home));
+    }
     settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
     settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{address} {name}\n"))));
     for (path, text) in settings {

@@ -123,6 +123,16 @@ pub(super) fn generated_settings(user: TaskUser, home: &str, host: &str, network
     files
 }
 
+/// The paths and texts of the account files of a program that goes by its user's name. fakeroot needs `root` in them.
+pub(super) fn named_accounts(user: TaskUser, login: &str, home: &str) -> [(&'static str, String); 2] {
+    let TaskUser { uid, gid } = user;
+    let [passwd, group] = ACCOUNTS;
+    [
+        (passwd, format!("{login}:x:{uid}:{gid}::{home}:/bin/sh\nroot:x:0:0:root:/root:/bin/sh\n")),
+        (group, format!("{login}:x:{gid}:\nroot:x:0:\n")),
+    ]
+}
+
 fn own_host_line(host: &str) -> String {
     format!("127.0.1.1 {host}\n")
 }

@@ -72,6 +72,7 @@ pub(super) struct LaunchMessage {
     pub(super) is_installing: bool,
     pub(super) overlay: Option<String>,
     pub(super) home: Option<String>,
+    pub(super) login: Option<String>,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,

@@ -47,7 +47,7 @@ impl<'a> MissingModule<'a> {
     /// The error of a command with this software. It names no flag that the command has.
     pub fn message_for(self, software: &SoftwareRequest) -> String {
         if software.view().is_some() {
-            self.message_with("if it is your own, send it with --in; otherwise your shell's Python lacks it, too")
+            self.message_with("your shell's Python lacks it, too, or it is among your private files")
         } else if software.has_image() {
             self.message_with("the image lacks it")
         } else if software.has_chosen_python() {

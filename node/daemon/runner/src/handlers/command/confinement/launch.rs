@@ -122,6 +122,7 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         if let Some(view) = &inputs.view {
             view.add_variables(&mut program, payload.env.len());
+            view.call_function(&mut program);
         }
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::command::local_view::ShellState;
+use rc_node_model::command::local_view::{FUNCTION_PREFIX, ShellState};
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
 use rc_node_model::task_types::volume::short_hash;
@@ -112,6 +112,7 @@ impl WorkDirSnapshot {
         let served = SystemRoot::served(view.files.server(covered, ending.clone()));
         let mut root = super::image::with_changes(ctx, self, served)?;
         root.home = Some(view.shell.home.clone());
+        root.login = view.variable("USER").filter(|name| !name.is_empty() && !name.contains([':', '\n'])).cloned();
         Ok(ProgramChannels { system: Some(root), ..channels })
     }
 
@@ -127,6 +128,18 @@ impl WorkDirSnapshot {
 impl LocalView {
     pub(crate) fn home(&self) -> &Path {
         &self.shell.home
+    }
+
+    fn variable(&self, name: &str) -> Option<&String> {
+        self.shell.variables.iter().find(|(own, _)| own == name).map(|(_, value)| value)
+    }
+
+    /// Lets bash start a program that is an exported function of the user's shell.
+    pub(crate) fn call_function(&self, program: &mut ProgramSpec) {
+        if self.variable(&format!("{FUNCTION_PREFIX}{}%%", program.program.display())).is_some() {
+            let function = std::mem::replace(&mut program.program, "bash".into());
+            program.args.splice(..0, ["-c".into(), r#""$@""#.into(), "bash".into(), function]);
+        }
     }
 
     /// Puts the shell's variables before the last `kept` ones, which override them.
