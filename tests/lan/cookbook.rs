@@ -7,10 +7,10 @@
 
 pub mod page;
 
-use crate::public_sources::connect_first_host;
 use crate::testbed::host::USER_ID;
 use crate::testbed::lan::{Lan, NAMES, note};
 use crate::testbed::net::{Family, Link};
+use crate::testbed::proxy::connect_first_host;
 use page::{PageSession, PageStep};
 use rc_rig::device::finish;
 use rc_rig::screen::Screen;

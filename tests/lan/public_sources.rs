@@ -1,40 +1,8 @@
 //! Real software from conda-forge and PyPI on hosts that differ, of which only one reaches the sources.
 
-use crate::testbed::lan::{Lan, NAMES, note};
+use crate::testbed::lan::{Lan, note};
 use crate::testbed::net::Family;
-use rc_rig::device::Device;
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
-
-/// An HTTPS proxy that listens on the loopback of the network namespace in its argument, and connects from that of the
-/// machine. Prints its port, and ends with its input.
-const PROXY: &str = r#"
-import contextlib, ctypes, os, socket, sys, threading
-def enter(namespace): assert ctypes.CDLL(None).setns(namespace, 0) == 0
-def start(work, *args): threading.Thread(target=work, args=args, daemon=True).start()
-def copy(source, sink):
-    with contextlib.suppress(OSError):
-        while data := source.recv(1 << 16): sink.sendall(data)
-        sink.shutdown(socket.SHUT_WR)
-def serve(client):
-    head = client.makefile("rb", 0)
-    method, target, _ = head.readline().decode().split()
-    while head.readline().strip(): pass
-    assert method == "CONNECT" and target.endswith(":443"), target
-    server = socket.create_connection((target[:-4], 443))
-    client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
-    start(copy, client, server)
-    copy(server, client)
-def accept():
-    while True: start(serve, listener.accept()[0])
-machine = os.open("/proc/self/ns/net", os.O_RDONLY)
-enter(os.open("/run/netns/" + sys.argv[1], os.O_RDONLY))
-listener = socket.create_server(("127.0.0.1", 0))
-enter(machine)
-start(accept)
-print(listener.getsockname()[1], flush=True)
-sys.stdin.read()
-"#;
+use crate::testbed::proxy::connect_first_host;
 
 const THUMB: &str = "\
 # /// script
@@ -49,24 +17,6 @@ print(image.size, sys.version_info[1])
 ";
 
 const TEST: &str = "import numpy\ndef test_sum(): assert numpy.arange(5).sum() == 10\n";
-
-/// Opens a proxy on the first host. Returns its process, which ends when it is dropped, and the variable that names it.
-pub fn open_proxy(lan: &Lan) -> (Child, String) {
-    let mut proxy = Command::new("python3");
-    proxy.args(["-c", PROXY, &lan.net.host(0)]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let (mut proxy, mut port) = (proxy.spawn().expect("it starts"), String::new());
-    BufReader::new(proxy.stdout.take().expect("piped")).read_line(&mut port).expect("a pipe");
-    (proxy, format!("https_proxy=http://127.0.0.1:{}", port.trim()))
-}
-
-/// Gives the node of the first host a proxy, which ends when the returned process is dropped.
-pub fn connect_first_host(lan: &mut Lan) -> Child {
-    let (proxy, variable) = open_proxy(lan);
-    let login = [lan.hosts[0].login(), vec![variable]].concat();
-    lan.devices[0] = Device::new(lan.dir.path(), NAMES[0], &login.iter().map(String::as_str).collect::<Vec<_>>());
-    lan.devices[0].program = "rc-node".into();
-    proxy
-}
 
 #[test]
 #[ignore = "downloads 400 MB from conda-forge and PyPI, and needs 4 GB of disk"]

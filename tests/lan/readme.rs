@@ -1,8 +1,8 @@
 //! Types README.md from top to bottom on three fresh hosts. `.ci/parts/tests` runs its two lines for a checkout.
 
 use crate::cookbook::read;
-use crate::public_sources::open_proxy;
 use crate::testbed::newcomer::Newcomers;
+use crate::testbed::proxy::open_proxy;
 
 /// The lines of all blocks that the reader types.
 fn typed_lines() -> Vec<String> {

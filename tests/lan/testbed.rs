@@ -6,3 +6,4 @@ pub(crate) mod hosts;
 pub(crate) mod lan;
 pub(crate) mod net;
 pub(crate) mod newcomer;
+pub(crate) mod proxy;
