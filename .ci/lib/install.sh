@@ -59,7 +59,7 @@ install_tools() {
         # These run in the sandbox and outside.
         ffmpeg convert:imagemagick tesseract:tesseract-ocr javac:default-jdk-headless node:nodejs git make
         pytest-3:python3-pytest espeak-ng jq /usr/share/fonts/truetype/dejavu:fonts-dejavu-core
-        /usr/lib/python3/dist-packages/{ipykernel:python3-ipykernel,psutil:python3-psutil}
+        /usr/lib/python3/dist-packages/{ipykernel:python3-ipykernel,numpy:python3-numpy,psutil:python3-psutil}
         # Lints, and the peers of the benchmarks.
         shellcheck haproxy '/usr/lib/python3/dist-packages/libtorrent*:python3-libtorrent'
     )

@@ -22,6 +22,7 @@ mod forward;
 mod here;
 mod idle;
 mod load;
+mod local;
 mod long;
 mod map;
 mod nodes;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         "idle" => idle::run(args),
         "map" => map::run(args),
         "here" => here::run(args),
+        "local" => local::run(args),
         "watch" => watch::run(args),
         "speedup" => speedup::run(args),
         "rough" => rough::run(args),
@@ -86,7 +88,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{name}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, long, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{name}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, local, speedup, rough, long, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };

@@ -8,3 +8,5 @@ pub(crate) mod lan;
 pub(crate) mod movement;
 #[path = "../../tests/lan/testbed/net.rs"]
 pub(crate) mod net;
+#[path = "../../tests/lan/testbed/proxy.rs"]
+pub(crate) mod proxy;
