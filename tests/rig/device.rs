@@ -4,7 +4,7 @@
 
 use crate::api::Api;
 pub use crate::program::tested_program;
-use crate::settings::{FIXED_HARDWARE, LOOPBACK, NO_DOWNLOADS};
+use crate::settings::{FIXED_HARDWARE, LOOPBACK, NO_DOWNLOADS, NO_FUSE};
 use crate::signals;
 use crate::wait::{PATIENCE, until};
 use serde_json::Value;
@@ -70,7 +70,7 @@ impl Device {
             prefix: prefix.iter().map(ToString::to_string).collect(),
             flags: Vec::new(),
             log_level: None,
-            variables: [&LOOPBACK[..], &NO_DOWNLOADS, &FIXED_HARDWARE].concat(),
+            variables: [&LOOPBACK[..], &NO_DOWNLOADS, &FIXED_HARDWARE, &NO_FUSE].concat(),
             node: None,
             has_run: false,
         }
