@@ -38,3 +38,15 @@ fn an_undo_that_it_has_left_unfinished_is_finished() {
         );
     }
 }
+
+#[test]
+#[ignore = "compares with a release"]
+fn its_client_gets_the_output_of_a_command_that_empties_its_folder_once() {
+    let mut trio = old_cluster(&COMMANDS);
+    upgrade(&mut trio, &["barn"]);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+
+    let exec = "rc-node exec --only-device barn --here -- sh -c 'date +%N; sleep 1; rm *; echo gone'";
+    let script = format!("export HOME=$PWD; mkdir app; cd app; touch a b; {exec} | wc -l");
+    assert_eq!(run_in(&dir, &trio.nodes[0], &script), "2\n");
+}

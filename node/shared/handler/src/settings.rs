@@ -109,6 +109,8 @@ pub struct RerunOptions {
     pub is_repeated: bool,
     /// Its submitter may print its output while it runs.
     pub is_streamed: bool,
+    /// Its submitter is older than 0.7.0, and prints the lines of each attempt if they differ.
+    pub has_older_client: bool,
     /// It is no part of a job, so a user who reads its output takes that for its result.
     pub is_single: bool,
     /// Its submitter has named the devices for it.

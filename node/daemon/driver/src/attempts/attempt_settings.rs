@@ -6,7 +6,8 @@
 
 use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
 use rc_node_model::capabilities::{
-    CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY,
+    CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, LOCAL_VIEW_CAPABILITY, PROJECTS_CAPABILITY,
+    VOLUME_CAPABILITY,
 };
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, is_followed, keeps_files};
@@ -107,7 +108,11 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
     // keys of a schedule's runs do not count, because they are not a user's.
     let has_users_key = spec.idempotency_key.is_some() && !JobRef::of(spec).is_scheduled();
 
+    // All devices since 0.7.0 have this capability.
+    let is_before_0_7 = |device: &DeviceRecord| !device.capacity.permissions.contains(LOCAL_VIEW_CAPABILITY);
+
     RerunOptions {
+        has_older_client: submitter.and_then(|id| view.device(id)).is_some_and(is_before_0_7),
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
         is_single: job.is_none(),
         has_named_devices: !spec.requirements.only_devices.is_empty(),

@@ -211,10 +211,12 @@ impl CommandHandler {
         mounts.retain(|mount| !self.was_hindered_by(ctx, &mount.shown));
 
         if !mounts.is_empty() {
+            let reruns = &ctx.settings().reruns;
             // A kept folder is no mere copy, and the end of an attempt does not show what it wanted of its data.
             let is_close = inputs.kept_folder_dir.is_some()
                 || !mounts.iter().all(|mount| mount.guard.as_ref().is_some_and(FolderGuard::sees_listings))
                 || !may_run_again(ctx, payload)
+                || (reruns.is_streamed && reruns.has_older_client)
                 || self.hindered_tasks.has(ctx, &MountLesson::CloseWatch);
             let watcher = Arc::new(MountWatcher::new(mounts, is_close));
             let links = link_neighbours(&inputs).unwrap_or_default();
