@@ -24,4 +24,4 @@ pub const SENSORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sensors");
 pub const FIXED_HARDWARE: [(&str, &str); 2] = [("RC_NODE_SENSORS", SENSORS), ("RC_NODE_SPEED", "100")];
 
 /// The node cannot use `--with local`, whoever may open the machine's `/dev/fuse`. That decides which hints it gives.
-pub const NO_FUSE: [(&str, &str); 1] = [("RC_NODE_NO_FUSE", "true")];
+pub const NO_FUSE: [(&str, &str); 1] = [("RC_NO_FUSE", "true")];

@@ -171,7 +171,7 @@ impl HandlerFactory {
         let mut types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
         #[cfg(target_os = "linux")]
         if config.allow.contains("command")
-            && std::env::var_os("RC_NODE_NO_FUSE").is_none()
+            && std::env::var_os("RC_NO_FUSE").is_none()
             && self.working_sandbox().is_some_and(Sandbox::can_serve_roots)
         {
             types.permissions.insert(rc_node_model::command::local_view::view_permission(std::env::consts::ARCH));
