@@ -21,7 +21,7 @@ mod peers;
 
 use super::host::Host;
 use super::lan::{Lan, NAMES};
-use super::net::{Family, Link};
+use super::net::Link;
 use super::{BenchArgs, BenchResult, figure};
 use jobs::LocalJob;
 use std::time::Instant;
@@ -124,7 +124,7 @@ fn measure_map(commands: u32, runs: usize) {
 
 /// Hosts without nodes, of which the laptop has the slow link.
 fn new_lan(hosts: usize) -> Lan {
-    let mut lan = Lan::new(hosts, Family::Both);
+    let mut lan = Lan::with_fuse(hosts);
     lan.net.shape(LAPTOP, Link { delay_ms: DELAY_MS, mbit: Some(MBIT), ..Link::default() });
     lan
 }

@@ -19,7 +19,8 @@ const ELSEWHERE: &str = "--with local --exclude-device attic";
 
 /// A laptop with the program `greet` in its `~/bin`, and workers without that and without the usual tools.
 fn household(count: usize) -> Lan {
-    let lan = Lan::cluster(count, &["--allow", "command"]);
+    let mut lan = Lan::with_fuse(count);
+    lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
     let tools =
         "lib/gcc lib/python3 share/perl share/fonts bin/cc bin/gcc* bin/make bin/perl* bin/git bin/jq bin/ffmpeg";
     for worker in &lan.hosts[WORKER..] {

@@ -11,7 +11,8 @@ cat $TABLE $1 | gzip | gzip -d | cksum > out/$name; echo $name >> log; mv $1 don
 #[test]
 #[ignore = "needs root, the tools of a LAN and an idle machine"]
 fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
-    let mut lan = Lan::cluster(3, &["--allow", "command"]);
+    let mut lan = Lan::with_fuse(3);
+    lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
     lan.net.shape(2, Link { mbit: Some(8), ..Link::default() });
     let laptop = &lan.hosts[0];
     laptop.run("mkdir p; cd p; head -c 3000000 /dev/urandom | split -b 10000 -a 3 -d");

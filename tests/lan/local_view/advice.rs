@@ -3,7 +3,6 @@
 use crate::cookbook::repository;
 use crate::testbed::host::Host;
 use crate::testbed::lan::Lan;
-use crate::testbed::net::Family;
 use rc_rig::wait::{PATIENCE, until};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -14,7 +13,7 @@ const SHELL: &str = "PATH=~/bin:$PATH; cd ~/work;";
 
 /// attic has `~/bin/tool` and `~/db/a`, and runs no commands. barn can use its software, and cellar has no `/dev/fuse`.
 fn household() -> Lan {
-    let mut lan = Lan::new(3, Family::Both);
+    let mut lan = Lan::with_fuse(3);
     lan.hosts[2].run_as_root("mknod -m 600 /tmp/fuse c 10 229; mount --bind /tmp/fuse /dev/fuse");
     lan.start_cluster(|name| if name == "attic" { Vec::new() } else { vec!["--allow=command".to_owned()] });
 
@@ -70,7 +69,7 @@ fn a_mixed_household_learns_who_is_left_out_and_what_would_help() {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn refusals_and_previews_store_nothing() {
-    let mut lan = Lan::new(2, Family::Both);
+    let mut lan = Lan::with_fuse(2);
     lan.make_phone(1);
     let peer = format!("--peer={}:4001", lan.net.address(0));
     lan.start_cluster(|name| {

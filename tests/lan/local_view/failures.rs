@@ -3,7 +3,6 @@
 use super::{ELSEWHERE, LAPTOP, ON_WORKER, SECOND_WORKER, WORKER, household, prints_soon, typed};
 use crate::testbed::host::Host;
 use crate::testbed::lan::{Lan, NAMES, PATIENCE};
-use crate::testbed::net::Family;
 use rc_rig::wait::until;
 use serde_json::Value;
 
@@ -161,7 +160,7 @@ fn an_upgrade_on_the_origin_fails_the_command_whatever_its_exit_code() {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_full_disk_on_the_origin_is_named_and_a_small_one_on_the_worker_is_enough() {
-    let mut lan = Lan::new(2, Family::Both);
+    let mut lan = Lan::with_fuse(2);
     lan.hosts[WORKER].limit_home(160);
     lan.start_cluster(|_| ["--allow", "command"].map(String::from).into());
     let laptop = &lan.hosts[LAPTOP];

@@ -5,6 +5,7 @@ use crate::testbed::net::{self, Family, Net};
 use rc_rig::api::Api;
 use rc_rig::device::Device;
 use rc_rig::pace::Pace;
+use rc_rig::settings::NO_FUSE;
 pub use rc_rig::wait::PATIENCE;
 use rc_rig::wait::until;
 use rustix::process::Signal;
@@ -65,6 +66,13 @@ impl Lan {
     /// The only directory that the test and all hosts have in common.
     pub fn shared(&self) -> PathBuf {
         self.dir.path().join("shared")
+    }
+
+    /// Hosts whose nodes can use `--with local`.
+    pub fn with_fuse(count: usize) -> Self {
+        let mut lan = Self::new(count, Family::Both);
+        lan.devices.iter_mut().for_each(|device| device.unset(&NO_FUSE));
+        lan
     }
 
     /// A cluster of `count` devices that are started and see each other.
