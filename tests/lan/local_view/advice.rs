@@ -243,9 +243,13 @@ fn a_failure_for_missing_software_gets_one_hint() {
         let said = says(attic, &format!("rc-node {line}"), 127, &["name its package"]);
         assert!(!said.contains("use --with local"), "{said}");
     }
-    for (line, code) in [("absent", 127), ("sh -c absent", 127), ("python3 -c 'import absent'", 1)] {
-        let said =
-            says(attic, &format!("rc-node exec --with local --only-devices barn -- {line}"), code, &["lacks it, too"]);
+    for (line, code, words) in [
+        ("absent", 127, "lacks it, too"),
+        ("python3 -c 'import absent'", 1, "lacks it, too"),
+        // The user's own shell says the same.
+        ("sh -c absent", 127, "absent: not found"),
+    ] {
+        let said = says(attic, &format!("rc-node exec --with local --only-devices barn -- {line}"), code, &[words]);
         assert!(!said.contains("--with"), "{said}");
     }
 }
