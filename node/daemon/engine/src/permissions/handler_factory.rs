@@ -168,6 +168,7 @@ impl HandlerFactory {
             handler = Some(environments.iter().cloned().fold(granted, CommandHandler::with_environments));
         }
 
+        #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "only Linux has views"))]
         let mut types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
         #[cfg(target_os = "linux")]
         if config.allow.contains("command")
