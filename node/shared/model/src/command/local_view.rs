@@ -164,7 +164,7 @@ pub struct WantedPath {
     pub shown: String,
     /// The directory or file that the user would offer for it. `None` for a directory that is never offered as a whole.
     pub grant: Option<PathBuf>,
-    /// That path as a word for the shell.
+    /// The grant, quoted so that the user can paste it into a shell.
     pub grant_word: String,
 }
 
