@@ -48,7 +48,7 @@ fn software_reaches_hosts_without_internet() {
     let film = [b"YUV4MPEG2 W16 H16 F25:1 C420\nFRAME\n".as_slice(), &[128; 384]].concat();
     ["a", "b", "c"].iter().for_each(|name| user.write(&format!("project/{name}.avi"), &film));
 
-    assert!(say("rc-node exec -- ffprobe a.avi").err.contains("--with local"));
+    assert!(say("rc-node exec -- ffprobe a.avi").err.contains("add --with local:ffprobe"));
     run("rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi 2>map.log || { cat map.log; false; }");
     assert_eq!(run("grep -l ftyp *.mp4"), "a.mp4\nb.mp4\nc.mp4\n");
     assert!(run("grep '^rc-node' map.log").contains("on attic: downloading"));
