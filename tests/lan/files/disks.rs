@@ -152,10 +152,13 @@ fn an_idle_node_keeps_no_disk_busy_and_has_no_copy_of_it() {
         nas.plug();
 
         // The spare sandbox is stopped, so that it cannot end between the unmount and the copy of the image.
-        nas.run("rc-node exec -- true");
+        // A sandbox is not kept if the news of the mount overtakes it, so this may take several commands.
         let node = nas.host().run_as_root("pgrep --ns $$ --nslist uts -f '^rc-node run'");
-        let cells = nas.host().run_as_root(&format!("pgrep -d ' ' -P $(pgrep -d , -P {node})"));
-        nas.host().run_as_root(&format!("kill -STOP {cells}"));
+        let stop = format!("if pkill -STOP -P $(pgrep -d , -P {node}); then echo stopped; fi");
+        until("a spare sandbox is stopped", PATIENCE, || {
+            nas.run("rc-node exec -- true");
+            (nas.host().run_as_root(&stop) == "stopped").then_some(()).ok_or_else(String::new)
+        });
         assert!(nas.eject());
     });
 }
