@@ -70,6 +70,27 @@ fn a_repeatable_command_gets_the_programs_that_it_starts() {
 }
 
 #[test]
+fn a_pipeline_that_hides_a_missing_program_starts_again_with_it() {
+    let desk = SoftwareDesk::started(None);
+    let place = &Workplace::new(&desk.node);
+    let tool = "tool bin/upend 'tac $1'; seq 2 | tee a.in >b.in";
+
+    says(
+        place,
+        &format!("{tool}; rc-node map 'p=up; env ${{p}}end {{}} | cat >{{.}}.out' *.in"),
+        "again, with `upend`",
+    );
+    assert_eq!(place.ok("cat a.out b.out"), "2\n1\n2\n1\n");
+
+    let line = "rc-node exec --here -- sh -c 'p=up; env ${p}end a.in | cat >c.out'";
+    says(place, line, "again, with `upend`");
+    assert_eq!(place.ok("cat c.out"), "2\n1\n");
+
+    // The program cannot help a line that names another path.
+    says(place, "rc-node map 'p=up; env /none/${p}end; touch {.}.done' a.in; test -e a.done", "files are empty");
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn a_compiled_program_brings_the_libraries_that_a_device_lacks() {
     let desk = SoftwareDesk::started(None);

@@ -24,13 +24,24 @@ use crate::deliver::{JobReceipt, WaitingResults};
 use crate::describe::CommandSpec;
 use crate::{ClientPolicy, FilesError, InlineScope, LocalNode};
 use rc_node_base::system::programs::{programs_in, version_of};
+use rc_node_model::api::ResultView;
 use rc_node_model::command::inline_files::InlineRoom;
+use rc_node_model::command::result::ResultOutput;
 use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
-use rc_scheduler::{RerunCause, RunSandboxes, TaskTraits, may_rerun};
+use rc_scheduler::{RerunCause, RunSandboxes, Status, TaskTraits, may_rerun};
 
 /// Whether a command that has failed for lack of a program may be submitted again, with that program added.
 pub fn may_start_again_with_program(traits: &TaskTraits) -> bool {
     !traits.has_outside_effects() && may_rerun(traits, RerunCause::MissingProgram, RunSandboxes::NEITHER).is_ok()
+}
+
+/// Whether a command has failed, or has succeeded with empty files and without a program that it has tried to start.
+pub fn may_have_missed_program(view: &ResultView) -> bool {
+    let output = || serde_json::from_str::<ResultOutput>(view.result.as_ref()?.get()).ok();
+    match view.status() {
+        Some(Status::Completed) => output().is_some_and(|output| output.missing.is_some()),
+        status => status == Some(Status::Failed),
+    }
 }
 
 /// The facts about the commands of a job that its preparation depends on.

@@ -8,10 +8,10 @@ use crate::follow::logs::{CommandRuns, PrintedLog};
 use crate::prepare::programs::ProgramSupply;
 use crate::session::NodePaths;
 use crate::system;
-use rc_node_client::prepare::{STDIN, may_start_again_with_program};
+use rc_node_client::prepare::{STDIN, may_have_missed_program, may_start_again_with_program};
 use rc_node_model::api::ResultView;
 use rc_node_model::task::request::TaskRequest;
-use rc_scheduler::{Status, TaskTraits};
+use rc_scheduler::TaskTraits;
 use std::io::{self, Seek, SeekFrom};
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use std::path::Path;
 pub(crate) struct ProgramRerun {
     /// With the programs that were added so far.
     pub(super) flags: CommandFlags,
-    /// The latest run has failed, and the flags have its program now.
+    /// The latest run has missed a program, and the flags have it now.
     pub(super) is_due: bool,
     /// The log for the next run.
     pub(super) log: Option<PrintedLog>,
@@ -60,7 +60,7 @@ impl ProgramRerun {
 
     /// Makes another run due if this one has missed a program that can go along.
     pub(super) async fn consider(&mut self, paths: &NodePaths, own: OwnCommand<'_>, view: &ResultView, output: &[u8]) {
-        if view.status() != Some(Status::Failed) {
+        if !may_have_missed_program(view) {
             return;
         }
 

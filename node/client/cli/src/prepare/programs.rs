@@ -170,7 +170,7 @@ impl<'a> ProgramSupply<'a> {
         programs.mention_environment(&flags.with);
     }
 
-    /// Adds the program of this shell that a failed command with this output has not found, if that can help. Returns
+    /// Adds the program of this shell that a command with this output has not found, if that can help. Returns
     /// whether it has.
     pub(crate) async fn for_failure(
         &self,
@@ -189,7 +189,8 @@ impl<'a> ProgramSupply<'a> {
         let is_of_shell = find_program(&name).is_some();
         // The node or the device may have left optional software out.
         let is_optional = AdditionNeed::among(&flags.with) == Some(AdditionNeed::Optional);
-        if !is_optional && (!is_of_shell || software.names_program(&name)) {
+        let has_failed = view.error.is_some();
+        if !(is_optional && has_failed) && (!is_of_shell || software.names_program(&name)) {
             return false;
         }
 
@@ -206,10 +207,13 @@ impl<'a> ProgramSupply<'a> {
         if would_help {
             let mut names = lacked_programs(&findings, &wanted);
             names.extend(is_on_a_device.then(|| name.clone()));
-            let addition = ProgramAddition { names, need: AdditionNeed::Needed, replaces_system };
+            // A line that succeeds without the program must not be kept from the devices that allow no software.
+            let earlier_need = AdditionNeed::among(&flags.with).unwrap_or(AdditionNeed::Optional);
+            let need = if has_failed { AdditionNeed::Needed } else { earlier_need };
+            let addition = ProgramAddition { names, need, replaces_system };
             let is_added = self.add(&programs, &addition, flags, session.as_ref()).await;
             change = is_added.then(|| format!("the command starts again, with `{name}`"));
-        } else if is_optional && is_on_a_device {
+        } else if is_optional && has_failed && is_on_a_device {
             // The added software has kept the command from that device.
             flags.with.clear();
             change = Some(format!("the command starts again as typed, for the devices with `{name}`"));

@@ -3,18 +3,17 @@
 
 use super::MapJob;
 use crate::work::FailedCommand;
-use rc_node_client::prepare::may_start_again_with_program;
+use rc_node_client::prepare::{may_have_missed_program, may_start_again_with_program};
 use rc_node_model::api::ResultView;
 use rc_node_outcome::command_output::CommandOutput;
-use rc_scheduler::Status;
 
 impl MapJob<'_> {
-    /// If the command has failed for lack of a program, adds that program to the job's software. Returns whether the failed
+    /// If the command has missed a program, adds that program to the job's software. Returns whether the
     /// command should run again, because the job has more software now than this run had.
     pub(super) async fn gets_missed_program(&self, view: &ResultView, output: &CommandOutput) -> bool {
         let command = &self.work.command;
         // A job with a grant runs as an agent on another device, which has no access to the user's shell.
-        if view.status() != Some(Status::Failed)
+        if !may_have_missed_program(view)
             || command.grant.is_some()
             || !command.traits.get().is_some_and(|traits| may_start_again_with_program(&traits))
         {

@@ -60,7 +60,7 @@ pub struct ResultOutput {
     /// The length of the standard error in bytes, if it is longer and has no blob.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stderr_length: Option<u64>,
-    /// The software for lack of which the command has failed.
+    /// The software for lack of which the command has failed, or has written only empty files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<MissingSoftware>,
 }

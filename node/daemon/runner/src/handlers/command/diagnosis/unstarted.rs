@@ -3,12 +3,13 @@
 //! `env jq . a | sort > b` exits with 0 without `jq`. A placeholder only sends the command to a device with the program, if
 //! there is one, and an absolute path finds no placeholder. But a script may do well without a program, as
 //! `notify; touch done` does. Only its user can tell the two apart, so the command keeps its exit code and gets a notice.
+//! The result names the program, so that the client can start the command again with it.
 
 use std::collections::BTreeSet;
 
 use rc_node_guess::errors::missing_program::{reported, reported_by_env, unfound_by_other_programs};
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::command::result::CommandResult;
+use rc_node_model::command::result::{CommandResult, MissingSoftware};
 
 use crate::handlers::command::CommandHandler;
 
@@ -32,6 +33,9 @@ impl CommandHandler {
         );
         ctx.output(OutputStream::Stderr, warning.as_bytes());
         result.output.stderr.push_str(&warning);
+
+        let name = program.rsplit('/').next().unwrap_or_default();
+        result.output.missing = Some(MissingSoftware::Program(name.to_owned()));
     }
 
     async fn unstarted_program(&self, ctx: &TaskContext, result: &CommandResult) -> Option<String> {
