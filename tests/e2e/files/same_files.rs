@@ -127,6 +127,40 @@ fn a_command_with_several_names_of_a_file_has_one_file() {
 }
 
 #[test]
+fn lines_for_two_copies_of_a_file_are_merged() {
+    let desk = NodeWithWorkDir::new();
+    let appends = "sh -c 'for name in a b; do echo x | tee -a $name; done >/dev/null'";
+    let cases = [
+        (format!("rc-node exec --in a --in b --out '?' -- {appends}"), "0 x x"),
+        (format!("rc-node exec --in a --in b --out a --out b --idempotency-key k -- {appends}"), "0 x x"),
+        (format!("rc-node exec --in a --in b --out '?' -- {appends}; rc-node result last --out . >&2"), "0 x x"),
+        (
+            "rc-node exec --in a --in b --out '?' -- sh -c 'echo x | tee -a a; echo y | tee -a b' >&2".to_owned(),
+            "0 x y",
+        ),
+        ("rc-node map 'echo x | tee -a {} >&2; cp {} b' a".to_owned(), "0 x"),
+    ];
+    for (number, (script, printed)) in cases.iter().enumerate() {
+        let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b");
+        assert_eq!(desk.run(&format!("{prepare}; {script}; test a -ef b; cat a")), *printed, "{script}");
+    }
+}
+
+#[test]
+fn a_program_that_refuses_hard_links_gets_copies() {
+    let desk = NodeWithWorkDir::new();
+    let cases = [
+        "rc-node map -N2 'gzip {}' a b",
+        "rc-node map -N2 'chmod 600 {}; gzip -k {}; true' a b",
+        "rc-node exec --in a --in b --out a --out b --out '*.gz' -- gzip -k a b",
+    ];
+    for (number, script) in cases.iter().enumerate() {
+        let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b");
+        assert_eq!(desk.run(&format!("{prepare}; {script}; zcat a.gz b.gz")), "0 0", "{script}");
+    }
+}
+
+#[test]
 fn an_input_that_is_only_read_is_a_copy_of_its_own() {
     let desk = NodeWithWorkDir::new();
     let cases = [

@@ -68,7 +68,7 @@ impl SentFile {
 /// A path that is sent under two names gives two copies, so it has no twins.
 ///
 /// Pass only the files that come back under their own names. Others stay copies, because a hard link has effects of its own:
-/// gzip refuses it, and `sort orig > a` empties both names.
+/// `sort orig > a` empties both names.
 pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
     let mut by_file = BTreeMap::<_, Vec<usize>>::new();
     for (at, (path, sent)) in files.iter().enumerate().filter(|_| files.len() > 1) {

@@ -105,7 +105,8 @@ pub struct CommandHandler {
     #[cfg(target_os = "linux")]
     spare_dirs: confinement::spare_dirs::SpareDirs,
     #[cfg(target_os = "linux")]
-    hindered_tasks: Arc<inputs::side_mounts::HinderedTasks>,
+    mount_lessons: Arc<inputs::lessons::TaskLessons<inputs::side_mounts::MountLesson>>,
+    twin_lessons: Arc<inputs::lessons::TaskLessons<inputs::twins::LinkTwins>>,
     #[cfg(target_os = "linux")]
     views: inputs::local_view::ViewSlot,
     grants: CommandGrants,
@@ -154,7 +155,8 @@ impl CommandHandler {
             #[cfg(target_os = "linux")]
             spare_dirs: confinement::spare_dirs::SpareDirs::default(),
             #[cfg(target_os = "linux")]
-            hindered_tasks: Arc::default(),
+            mount_lessons: Arc::default(),
+            twin_lessons: Arc::default(),
             #[cfg(target_os = "linux")]
             views: Arc::default(),
             grants,
@@ -351,10 +353,14 @@ impl TaskHandler for CommandHandler {
         // Guests can read the directories that are kept.
         may_keep &= payload.snapshot.is_none();
         let placements = (data.placements(&self.shelter), &*self.folders);
+        let copied_twins = self.take_copied_twins(&ctx, &mut payload);
         let mut inputs =
             caches.place(inputs::files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
-        inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
+        if let Ok(inputs) = &mut inputs {
+            inputs.alias = self.alias(&ctx, &payload);
+            inputs.copied_twins = copied_twins;
+        }
         #[cfg(unix)]
         if let (Ok(inputs), Some(dirs)) = (&mut inputs, image_dirs) {
             inputs.image = environment.image();
@@ -490,6 +496,7 @@ impl CommandHandler {
             view.check_end(ctx, ended.as_ref().ok()).await?;
             view.collect_written_files(ctx, &inputs.dirs).await;
         }
+        self.check_twins(ctx, &payload, &inputs, &ended)?;
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;

@@ -12,7 +12,7 @@ pub fn about(program: &str) -> String {
     format!("{START}it lacks `{program}`\n")
 }
 
-/// The notice for a command whose folder or data has to be mounted differently.
+/// The notice for a command whose inputs have to be mounted or linked differently.
 #[must_use]
 pub fn about_mounts() -> String {
     format!("{START}{MOUNTS}\n")

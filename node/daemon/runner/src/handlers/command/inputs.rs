@@ -14,6 +14,7 @@ pub(super) mod folder_copy;
 #[cfg(unix)]
 pub(super) mod image;
 pub(super) mod kept_folder;
+pub(super) mod lessons;
 #[cfg(target_os = "linux")]
 pub(super) mod local_view;
 pub(super) mod places;
@@ -23,6 +24,7 @@ pub(super) mod side_mounts;
 #[cfg(unix)]
 pub(super) mod sole_writer;
 pub(super) mod trees;
+pub(super) mod twins;
 #[cfg(unix)]
 pub(super) mod volume;
 #[cfg(unix)]

@@ -1,7 +1,6 @@
 //! Copies files into a command's work directory before it starts, and tells afterwards what it has done to them.
 
 mod folder_state;
-mod twins;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -48,7 +47,7 @@ pub(crate) struct CopiedInput {
     /// The mode that it came with, if that is known.
     mode: Option<u32>,
     /// While the file is open, no new one gets its inode.
-    open: Option<File>,
+    pub(super) open: Option<File>,
     /// Its type, if it came with a directory.
     pub(crate) in_tree: Option<FileKind>,
     /// Whether the file came with the folder of `--here`.
@@ -132,6 +131,8 @@ pub(crate) struct WorkDirSnapshot {
     /// Exists while a command runs whose folder has links to directories.
     pub(crate) shared_mount: Option<SharedMount>,
     pub(crate) links: Vec<super::folder_copy::links::RestoredLink>,
+    /// The [twins](super::twins) that are copies: each further name of a file, with its first name.
+    pub(crate) copied_twins: Vec<(PathBuf, PathBuf)>,
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
@@ -304,6 +305,7 @@ impl WorkDirSnapshot {
             alias: None,
             shared_mount: None,
             links: Vec::new(),
+            copied_twins: Vec::new(),
             stranded: Vec::new(),
             placeholders: None,
             skips_unchanged: false,

@@ -28,21 +28,17 @@ mod mount_point;
 mod removed_files;
 mod watcher;
 
-use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use rc_node_base::file_details::FileLink;
-use rc_node_base::locks::locked;
 use rc_node_guess::errors::paths::report_of_taken_path;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::command::stop_notice;
 use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
 use rc_node_sandbox::file_calls::can_watch;
 use rc_node_sandbox::{PlacedPath, ProgramChannels, SandboxTier};
-use rc_scheduler::{RerunCause, RerunMark};
 
 use folder_guard::FolderGuard;
 use lesson_finder::LessonFinder;
@@ -53,18 +49,17 @@ use watcher::MountWatcher;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::folder_copy::links::without_dots;
+use super::lessons::may_run_again;
 use crate::handlers::command::CommandHandler;
 use crate::handlers::command::supervision::rerun_alarm::RerunAlarm;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause};
 
-/// Most tasks that are remembered. A task comes back at once.
-const HINDERED_MAX: usize = 1024;
 /// The name of the directory for removed files, beside the command's directories or as the extension of its volume.
 const REMOVED_DIR: &str = "removed";
 
 /// The change that the next attempt of a task needs.
 #[derive(Clone, PartialEq)]
-enum MountLesson {
+pub(crate) enum MountLesson {
     /// The mount with this path for the user is left out.
     Absent(PathBuf),
     CloseWatch,
@@ -86,30 +81,6 @@ impl MountLesson {
             }
         }
     }
-}
-
-/// The ids of tasks that have to run again because of a mount, each with its lesson. The newest is last.
-#[derive(Default)]
-pub(crate) struct HinderedTasks(Mutex<VecDeque<(String, MountLesson)>>);
-
-impl HinderedTasks {
-    fn add(&self, ctx: &TaskContext, lesson: MountLesson) {
-        let mut all = locked(&self.0);
-        if all.len() == HINDERED_MAX {
-            all.pop_front();
-        }
-        all.push_back((ctx.task().to_owned(), lesson));
-    }
-
-    fn has(&self, ctx: &TaskContext, lesson: &MountLesson) -> bool {
-        locked(&self.0).iter().any(|(task, known)| task == ctx.task() && known == lesson)
-    }
-}
-
-fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
-    payload.terminal.is_none()
-        && payload.checkpoint.is_none()
-        && ctx.settings().reruns.permits_here(RerunCause::Fallback)
 }
 
 /// The mounts of one command. Dropping it removes their mount points.
@@ -217,11 +188,11 @@ impl CommandHandler {
                 || !mounts.iter().all(|mount| mount.guard.as_ref().is_some_and(FolderGuard::sees_listings))
                 || !may_run_again(ctx, payload)
                 || (reruns.is_streamed && reruns.has_older_client)
-                || self.hindered_tasks.has(ctx, &MountLesson::CloseWatch);
+                || self.mount_lessons.has(ctx, &MountLesson::CloseWatch);
             let watcher = Arc::new(MountWatcher::new(mounts, is_close));
             let links = link_neighbours(&inputs).unwrap_or_default();
             let is_watched = can_watch(inputs.user.is_some());
-            let starts_at_home = self.hindered_tasks.has(ctx, &MountLesson::StartAtHome);
+            let starts_at_home = self.mount_lessons.has(ctx, &MountLesson::StartAtHome);
             let finder = (is_watched && may_run_again(ctx, payload))
                 .then(|| Arc::new(LessonFinder::new(Arc::clone(&watcher), starts_at_home, &inputs)));
             inputs.side_mounts = Some(SideMounts { watcher, is_watched, starts_at_home, finder, links });
@@ -262,7 +233,7 @@ impl CommandHandler {
 
     /// Whether an earlier attempt has failed because of the data at this path.
     pub(crate) fn was_hindered_by(&self, ctx: &TaskContext, path: &Path) -> bool {
-        self.hindered_tasks.has(ctx, &MountLesson::Absent(path.to_owned()))
+        self.mount_lessons.has(ctx, &MountLesson::Absent(path.to_owned()))
     }
 
     /// Removes the mount points before the node looks for results. Fails if the command has to run again.
@@ -283,12 +254,8 @@ impl CommandHandler {
         let early_lesson = mounts.finder.as_ref().and_then(|finder| finder.early_lesson());
         let Some(lesson) = early_lesson.or_else(final_lesson) else { return Ok(()) };
 
-        if ctx.settings().reruns.is_single && !ctx.captured().0.bytes.is_empty() {
-            ctx.output(OutputStream::Stderr, stop_notice::about_mounts().as_bytes());
-        }
         let why = lesson.why();
-        self.hindered_tasks.add(ctx, lesson);
-        ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
-        Err(TaskError::task(why))
+        self.mount_lessons.add(ctx, lesson);
+        Err(self.run_again_here(ctx, why))
     }
 }
