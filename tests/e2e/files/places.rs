@@ -170,8 +170,26 @@ fn no_line_of_an_attempt_that_has_lost_files_is_printed() {
     assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{said}");
 
     // The output that has waited is not lost if the attempt counts.
-    let [printed, left, said] = in_home_folder(&place, "rm -r *; echo empty; sleep 6; touch new");
+    let [printed, left, said] = in_home_folder(&place, "test -d ~/top/app; rm -r *; echo empty; sleep 6; touch new");
     assert_eq!([printed, left], ["empty", ".env new"], "{said}");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_that_empties_its_own_directory_runs_once_and_its_output_does_not_wait() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    place.ok("mkdir -p top/app; touch top/app/a top/app/b");
+
+    for removal in ["rm *", "find . -mindepth 1 -delete"] {
+        // The command ends only when it is cancelled.
+        let exec = format!("rc-node exec --here --detach -- sh -c '{removal}; echo cleaned; sleep 600'");
+        let id = place.ok(&format!("export HOME=$PWD; cd top/app; {exec}"));
+        let id = id.trim();
+        place.ok(&format!("timeout 60 sh -c 'until rc-node logs {id} | grep cleaned; do sleep 0.1; done'"));
+        assert!(!place.ok(&format!("rc-node history {id}; rc-node cancel {id}")).contains("watched"), "{removal}");
+    }
 }
 
 #[test]

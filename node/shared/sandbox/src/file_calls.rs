@@ -5,6 +5,7 @@
 
 mod caller;
 mod listings;
+mod tripwire;
 
 use std::ffi::OsString;
 use std::fmt::Debug;
@@ -12,6 +13,8 @@ use std::path::PathBuf;
 
 pub use caller::{CallingThread, FileIdentity};
 pub use listings::ListingWatch;
+pub use tripwire::MountTripwire;
+pub(crate) use tripwire::expire_mount;
 
 /// A path as a program has passed it to the kernel.
 #[derive(Clone, Debug)]
@@ -79,6 +82,9 @@ pub trait FileCallWatcher: Debug + Send + Sync {
 
     /// Whether it gets [`FileCall::Execute`] for the program with this file name.
     fn wants_program(&self, name: &str) -> bool;
+
+    /// Gets the thread that is about to start the program. Its sandbox is complete.
+    fn begin(&self, first: CallingThread);
 
     /// Answers one call.
     fn answer(&self, caller: CallingThread, call: &FileCall) -> CallVerdict;

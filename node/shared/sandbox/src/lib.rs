@@ -366,12 +366,14 @@ pub struct ProgramChannels {
     pub writes_proc: bool,
     /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
     ///
-    /// This field and the next three count only for [`SandboxTier::Namespaces`].
+    /// This field and the next four count only for [`SandboxTier::Namespaces`].
     pub is_nested: bool,
     /// Readable paths that it also finds in its work directory, each with the existing path there that it covers.
     pub mounts: Vec<(PathBuf, PathBuf)>,
     /// The mount points among those that are read-only, whatever their sources are.
     pub read_only: Vec<PathBuf>,
+    /// The mount points among those at which a `file_calls::MountTripwire` shows whether it has used them.
+    pub tripwires: Vec<PathBuf>,
     /// A path below its work directory, and an absolute one that [`can_alias`] at which it finds the same.
     pub alias: Option<(PathBuf, PathBuf)>,
     /// Symbolic links to make at further such paths, each with its target.

@@ -106,7 +106,7 @@ impl CallingThread {
     }
 
     /// No link leads out of the thread's root.
-    fn open(self, path: &Path, resolve: ResolveFlags) -> Option<OwnedFd> {
+    pub(super) fn open(self, path: &Path, resolve: ResolveFlags) -> Option<OwnedFd> {
         let flags = OFlags::PATH | OFlags::CLOEXEC;
         let root = open(format!("/proc/{}/root", self.0), flags, Mode::empty()).ok()?;
 

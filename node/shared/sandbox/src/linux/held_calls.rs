@@ -6,7 +6,7 @@ pub(super) mod layouts;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock, Once, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -97,6 +97,14 @@ pub(super) fn serve(
         drop(socket);
 
         let watcher = watcher.as_deref();
+        let start = Once::new();
+        let read_held = |held: &libc::seccomp_notif| {
+            if let Some(watcher) = watcher {
+                start.call_once(|| watcher.begin(CallingThread(held.pid)));
+            }
+            read(held, watcher)
+        };
+
         loop {
             let mut wait = libc::pollfd { fd: listener.as_raw_fd(), events: libc::POLLIN, revents: 0 };
             // SAFETY: one structure, alive for the call.
@@ -104,7 +112,7 @@ pub(super) fn serve(
             if wait.revents & libc::POLLHUP != 0 {
                 return;
             } else if wait.revents & libc::POLLIN != 0 {
-                listener.answer_as(|held| read(held, watcher), |thread, call| answer(&detours, watcher, thread, &call));
+                listener.answer_as(read_held, |thread, call| answer(&detours, watcher, thread, &call));
             }
         }
     };

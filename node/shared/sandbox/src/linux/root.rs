@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
+use super::super::file_calls::expire_mount;
 use super::super::own_paths::PathGuard;
 use super::super::sys::check;
 use super::super::user::TaskUser;
@@ -477,6 +478,10 @@ fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
             keep_grants_visible(launch, &source, path_of(path))?;
         }
         bind(source.as_os_str(), path_of(path), libc::MS_REC)?;
+    }
+    for point in launch.tripwires.iter().map(path_of) {
+        bind(point.as_os_str(), point, libc::MS_REC)?;
+        expire_mount(&CString::new(point.as_os_str().as_bytes())?);
     }
     Ok(())
 }

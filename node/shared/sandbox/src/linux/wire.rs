@@ -63,6 +63,8 @@ pub(super) struct LaunchMessage {
     pub(super) mounts: Vec<(OsBytes, OsBytes)>,
     /// The mount points among those that are read-only.
     pub(super) read_only: Vec<OsBytes>,
+    /// The mount points among those that get a [tripwire](crate::file_calls::MountTripwire).
+    pub(super) tripwires: Vec<OsBytes>,
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
     pub(super) links: Vec<(OsBytes, OsBytes)>,

@@ -17,7 +17,8 @@
 //!
 //! The last three rows need a *close* watch, which holds each `unlink` and `rename`. A signal can make a held call fail, so
 //! a command that may run again gets that watch only in a second attempt: when its first one has lost files that the guard
-//! might have spared, or could not rename across the mount. The first attempt has only changed the device's copy.
+//! might have spared, or could not rename across the mount. The first attempt has only changed the device's copy. A
+//! [tripwire](rc_node_sandbox::file_calls::MountTripwire) shows that a command such as `rm *` has not used the mount at all.
 //!
 //! A device that cannot watch calls mounts the folder read-only, and has only the rule about failures.
 
@@ -100,6 +101,8 @@ impl SideMounts {
             channels.mounts.push((mount.source.clone(), mount.seen.clone()));
             if !self.is_watched {
                 channels.read_only.push(mount.seen.clone());
+            } else if !self.watcher.is_close {
+                channels.tripwires.push(mount.seen.clone());
             }
         }
         if self.is_watched {

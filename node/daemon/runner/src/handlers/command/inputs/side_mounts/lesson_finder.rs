@@ -27,8 +27,8 @@ const DOUBT_TIME: Duration = Duration::from_secs(5);
 pub(super) struct LessonFinder {
     watcher: Arc<MountWatcher>,
     starts_at_home: bool,
-    /// The inputs, as the node sees them.
-    files: Vec<PathBuf>,
+    /// The inputs as the node sees them, except those that are known to be deleted through the folder's own path.
+    files: Mutex<Vec<PathBuf>>,
     next_search: Mutex<Instant>,
     /// When the command has last reported that the path of a mount is taken.
     blamed_at: Mutex<Option<Instant>>,
@@ -42,7 +42,7 @@ impl LessonFinder {
         Self {
             watcher,
             starts_at_home,
-            files,
+            files: Mutex::new(files),
             next_search: Mutex::new(Instant::now()),
             blamed_at: Mutex::default(),
             early_lesson: OnceLock::new(),
@@ -55,7 +55,7 @@ impl LessonFinder {
 
     /// The lesson of a command that has exited with this error output.
     pub(super) fn final_lesson(&self, stderr: &str) -> Option<MountLesson> {
-        let has_lost_files = self.any_guard(FolderGuard::might_have_spared) && self.is_any_file_gone();
+        let has_lost_files = self.any_guard(FolderGuard::might_have_spared) && self.is_any_file_lost();
         self.lesson(has_lost_files, stderr)
     }
 
@@ -71,8 +71,24 @@ impl LessonFinder {
         !self.watcher.is_close && self.watcher.mounts().iter_mut().any(|mount| mount.guard.as_mut().is_some_and(test))
     }
 
-    fn is_any_file_gone(&self) -> bool {
-        self.files.iter().any(|path| path.symlink_metadata().is_err())
+    /// Whether an input is gone, and the command may have deleted it through the mount.
+    fn is_any_file_lost(&self) -> bool {
+        let mut files = locked(&self.files);
+        let exists = |path: &PathBuf| path.symlink_metadata().is_ok();
+        if files.iter().all(exists) {
+            return false;
+        }
+        let Some(tripwire) = self.watcher.mounts().iter_mut().find_map(|mount| mount.tripwire.take()) else {
+            return true;
+        };
+
+        // The tripwire only speaks for deletions that came before its answer.
+        let remaining = files.iter().filter(|path| exists(path)).cloned().collect();
+        if !tripwire.is_untouched() {
+            return true;
+        }
+        *files = remaining;
+        false
     }
 
     /// Judges the run by its lost files. The pauses between searches keep a command with many files and much output fast.
@@ -87,9 +103,9 @@ impl LessonFinder {
             return RunVerdict::Undecided;
         }
 
-        let is_gone = self.is_any_file_gone();
+        let is_lost = self.is_any_file_lost();
         *next_search = began + began.elapsed() * (PAUSE_FACTOR + 1);
-        if !is_gone {
+        if !is_lost {
             return RunVerdict::Sound;
         }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rc_node_guess::errors::paths::names_path_itself;
 use rc_node_guess::words::paths::mentions;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_sandbox::file_calls::{CallVerdict, CallingThread};
+use rc_node_sandbox::file_calls::{CallVerdict, CallingThread, MountTripwire};
 use rustix::io::Errno;
 
 use super::folder_guard::{FolderGuard, RemovalCall, RemovalOutcome};
@@ -26,6 +26,8 @@ pub(super) struct SideMount {
     pub(super) point: Option<MountPoint>,
     /// `None` for data, which is read-only.
     pub(super) guard: Option<FolderGuard>,
+    /// Only a mount without a close watch has one, and it answers once.
+    pub(super) tripwire: Option<MountTripwire>,
     pub(super) is_unmounted: bool,
     /// The directories at, above and below it that the command has asked for, and expects also without the mount.
     provided: BTreeSet<PathBuf>,
@@ -41,6 +43,7 @@ impl SideMount {
             shown,
             point: None,
             guard: None,
+            tripwire: None,
             is_unmounted: false,
             provided: BTreeSet::new(),
             has_spared: false,

@@ -8,7 +8,9 @@ use std::sync::{Mutex, MutexGuard};
 use rc_node_base::locks::locked;
 use rc_node_guess::words::program_intent::{PROGRAMS, ProgramIntent, name_of_copy};
 use rc_node_sandbox::directory::OpenDirectory;
-use rc_node_sandbox::file_calls::{CallPath, CallVerdict, CallingThread, FileCall, FileCallWatcher, FileIdentity};
+use rc_node_sandbox::file_calls::{
+    CallPath, CallVerdict, CallingThread, FileCall, FileCallWatcher, FileIdentity, MountTripwire,
+};
 use rustix::fs::{AtFlags, RenameFlags, linkat, renameat_with};
 
 use super::folder_guard::RemovalCall;
@@ -47,6 +49,14 @@ impl FileCallWatcher for MountWatcher {
 
     fn wants_program(&self, name: &str) -> bool {
         PROGRAMS.contains(&name)
+    }
+
+    fn begin(&self, first: CallingThread) {
+        if !self.is_close {
+            for mount in self.mounts().iter_mut() {
+                mount.tripwire = MountTripwire::of(first, &mount.seen);
+            }
+        }
     }
 
     fn answer(&self, caller: CallingThread, call: &FileCall) -> CallVerdict {
