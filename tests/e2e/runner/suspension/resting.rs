@@ -293,3 +293,25 @@ fn clients_of_detached_jobs_say_that_commands_are_suspended() {
         ));
     }
 }
+
+#[test]
+fn a_pause_with_suspend_keeps_the_work_and_a_plain_one_ends_it() {
+    let phone = LonePhone::start();
+    let node = &phone.node;
+    let film = LongCommands::new();
+    let id = film.submit(node, &[]);
+    let process = film.until(1, 0);
+
+    node.json(&["policy", "pause", "--suspend"]);
+    film.until(0, 1);
+    assert_eq!(until_cause(node, &id, "suspended")["cause"]["why"], "its owner has paused it");
+    node.json(&["policy", "resume"]);
+    assert_eq!(film.until(1, 0), process);
+
+    node.json(&["policy", "pause", "--suspend", "1h"]);
+    film.until(0, 1);
+    node.json(&["policy", "pause"]);
+    film.until(0, 0);
+    node.json(&["policy", "resume"]);
+    assert_ne!(film.until(1, 0), process);
+}

@@ -142,8 +142,11 @@ Limits:
         output: OutputArgs,
     },
     /// Stop the tasks on this device, which start again elsewhere, and accept no new ones
-    #[command(after_help = "Examples:\n  rc-node policy pause\n  rc-node policy pause 30m")]
+    #[command(after_help = "Examples:\n  rc-node policy pause --suspend\n  rc-node policy pause 30m")]
     Pause {
+        /// Suspend running commands instead, so that they go on after the pause
+        #[arg(long)]
+        suspend: bool,
         /// How long, e.g. 30m [default: until resumed]
         #[arg(value_name = "DURATION")]
         duration: Option<String>,

@@ -14,6 +14,7 @@ pub(crate) fn why_suspended(cause: SuspensionCause, device: &Capacity) -> String
         SuspensionCause::Priority => "a task of higher priority has its slot",
         SuspensionCause::Share => "another job has borrowed its slot",
         SuspensionCause::Isolation => "its device waits for the others to answer",
+        _ if device.blocked.contains(&Blocked::Paused) => "its owner has paused it",
         _ => device.blocked_why.get(&Blocked::Policy).map_or("its owner's policy", String::as_str),
     };
     words.replace(char::is_control, " ")

@@ -22,6 +22,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::SET_POLICY, set::<N>);
     table.add(routes::CONFIGURE_POLICY, configure::<N>);
     table.add(routes::PAUSE, pause::<N>);
+    table.add(routes::SUSPEND, suspend::<N>);
     table.add(routes::RESUME, resume::<N>);
 }
 
@@ -48,6 +49,11 @@ pub(super) async fn pause<N: NodeApi>(
 ) -> Result<Json<PolicyView>, ApiProblem> {
     let span = parse_pause(&read_short(from).await?)?;
     Ok(Json(app.devices().policy()?.0.pause(span).await?.into()))
+}
+
+async fn suspend<N: NodeApi>(State(app): State<AppState<N>>, from: Body) -> Result<Json<PolicyView>, ApiProblem> {
+    let span = parse_pause(&read_short(from).await?)?;
+    Ok(Json(app.devices().policy()?.0.suspend(span).await?.into()))
 }
 
 pub(super) async fn resume<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<PolicyView>, ApiProblem> {

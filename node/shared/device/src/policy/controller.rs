@@ -28,10 +28,11 @@ enum TaskInterruption {
 }
 
 impl TaskInterruption {
-    const fn of(reason: &BlockReason) -> Self {
+    const fn of(reason: &BlockReason, of_pause: Self) -> Self {
         match reason.by {
             _ if !reason.gives_up => Self::None,
             Blocked::Policy => Self::Rest,
+            Blocked::Paused => of_pause,
             _ => Self::Pause,
         }
     }
@@ -115,6 +116,8 @@ pub enum PolicyCommand {
     Configure(BTreeMap<LimitKey, Option<String>>),
     /// Give running tasks back and accept none, for this long or until resumed.
     Pause(Option<TimeSpan>),
+    /// The same, but running commands are suspended.
+    Suspend(Option<TimeSpan>),
     /// End a pause.
     Resume,
     /// Start or end draining: running tasks may finish, and no new ones are accepted.
@@ -172,6 +175,14 @@ impl PolicyHandle {
         self.ask(PolicyCommand::Pause(span)).await
     }
 
+    /// Like [`Self::pause`], but running commands are suspended, and keep their work.
+    ///
+    /// # Errors
+    /// See [`PolicyError`].
+    pub async fn suspend(&self, span: Option<TimeSpan>) -> Result<PolicyReport, PolicyError> {
+        self.ask(PolicyCommand::Suspend(span)).await
+    }
+
     /// Ends a pause.
     ///
     /// # Errors
@@ -204,6 +215,8 @@ pub struct PolicyController {
     readings: SensorReadings,
     reasons: Vec<BlockReason>,
     interruption: TaskInterruption,
+    /// The effect of the latest pause. It is not saved, because no command outlasts the node.
+    of_pause: TaskInterruption,
     again: Option<MonoTime>,
 }
 
@@ -234,6 +247,7 @@ impl PolicyController {
             readings: SensorReadings::default(),
             reasons: Vec::new(),
             interruption: TaskInterruption::None,
+            of_pause: TaskInterruption::Pause,
             again: None,
         })
     }
@@ -251,6 +265,7 @@ impl PolicyController {
             readings: SensorReadings::default(),
             reasons: Vec::new(),
             interruption: TaskInterruption::None,
+            of_pause: TaskInterruption::Pause,
             again: None,
         }
     }
@@ -334,7 +349,12 @@ impl PolicyController {
         }
         capacity.upload_rate_max = self.policy.rules().upload_max;
 
-        let interruption = self.reasons.iter().map(TaskInterruption::of).max().unwrap_or(TaskInterruption::None);
+        let interruption = self
+            .reasons
+            .iter()
+            .map(|reason| TaskInterruption::of(reason, self.of_pause))
+            .max()
+            .unwrap_or(TaskInterruption::None);
         if interruption == TaskInterruption::Rest {
             capacity.notes.insert(RESTING_NOTE.to_owned(), String::new());
         } else {
@@ -349,11 +369,8 @@ impl PolicyController {
             PolicyCommand::Show => {}
             PolicyCommand::Set(limits) => self.set(limits, now)?,
             PolicyCommand::Configure(limits) => self.configure(limits)?,
-            PolicyCommand::Pause(span) => {
-                let pause = PauseOrder::new(span, now);
-                self.keep(&self.set, OwnerOrder { pause: Some(pause), ..self.policy.order(now) })?;
-                self.policy.pause(pause, now);
-            }
+            PolicyCommand::Pause(span) => self.pause(span, TaskInterruption::Pause, now)?,
+            PolicyCommand::Suspend(span) => self.pause(span, TaskInterruption::Rest, now)?,
             PolicyCommand::Resume => {
                 self.keep(&self.set, OwnerOrder { pause: None, ..self.policy.order(now) })?;
                 self.policy.resume();
@@ -366,6 +383,14 @@ impl PolicyController {
 
         self.judge_again(now);
         Ok(self.report(now))
+    }
+
+    fn pause(&mut self, span: Option<TimeSpan>, effect: TaskInterruption, now: PolicyTime) -> Result<(), PolicyError> {
+        let pause = PauseOrder::new(span, now);
+        self.keep(&self.set, OwnerOrder { pause: Some(pause), ..self.policy.order(now) })?;
+        self.policy.pause(pause, now);
+        self.of_pause = effect;
+        Ok(())
     }
 
     fn set(&mut self, changes: BTreeMap<LimitKey, Option<String>>, now: PolicyTime) -> Result<(), PolicyError> {

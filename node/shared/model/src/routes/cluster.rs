@@ -31,6 +31,8 @@ routes! {
     CONFIGURE_POLICY: Owner = PATCH "/v1/policy/configured" (; BTreeMap<String, Value>) -> PolicyView;
     /// Pauses this device.
     PAUSE: Quick = POST "/v1/policy/pause" (; PauseRequest) -> PolicyView;
+    /// Pauses this device, and suspends its commands instead of ending them.
+    SUSPEND: Quick = POST "/v1/policy/suspend" (; PauseRequest) -> PolicyView;
     /// Ends the pause of this device.
     RESUME: Quick = POST "/v1/policy/resume" () -> PolicyView;
     /// The permissions that this device's owner grants.

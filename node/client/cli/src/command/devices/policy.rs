@@ -12,7 +12,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_device::policy::{LimitKey, PolicyRules};
 use rc_node_model::api::{LimitView, PeerView, PolicyView};
-use rc_node_model::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY};
+use rc_node_model::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY, SUSPEND};
 use serde_json::{Map, Value};
 
 pub(crate) async fn policy(paths: &NodePaths, args: PolicyArgs) -> Result<u8, CliError> {
@@ -21,7 +21,10 @@ pub(crate) async fn policy(paths: &NodePaths, args: PolicyArgs) -> Result<u8, Cl
     let (call, with_limits, output) = match args.verb {
         PolicyVerb::Show { output } => (POLICY.call(), true, output),
         PolicyVerb::Set { limits, output } => (SET_POLICY.call().body(limits_body(&limits)?), true, output),
-        PolicyVerb::Pause { duration, output } => (PAUSE.call().body(pause_body(duration.as_deref())?), false, output),
+        PolicyVerb::Pause { suspend, duration, output } => {
+            let call = if suspend { SUSPEND.call() } else { PAUSE.call() };
+            (call.body(pause_body(duration.as_deref())?), false, output)
+        }
         PolicyVerb::Resume { output } => (RESUME.call(), false, output),
     };
 
