@@ -375,3 +375,27 @@ fn a_restart_waits_for_the_job_whose_program_only_its_device_has() {
     assert_eq!(drain.json()["running"], 1);
     assert!(!place.ok("rc-node peers").contains("draining"));
 }
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_that_waits_for_the_device_with_its_program_says_so() {
+    let (trio, _programs) = unequal();
+    let attic = &trio.nodes[0];
+    let film = crate::runner::suspension::LongCommands::new();
+    film.submit(attic, &["--only-device", "attic", "--priority", "high"]);
+    film.until(1, 0);
+
+    // The second line hides the name, so it starts a placeholder.
+    let ids = ["rare", "r=ra; ${r}re"].map(|line| attic.submit(&["command", "-p", &format!("command={line}")]));
+    for id in &ids {
+        until("it waits", PATIENCE, || match attic.show(id)? {
+            task if task["status"] == "retrying" && task["cause"]["code"] == "waits_for_program" => Ok(()),
+            task => Err(format!("{task:#}")),
+        });
+    }
+
+    film.finish();
+    for id in &ids {
+        assert_eq!(attic.result(id, PATIENCE)["result"]["stdout"], "rare\n");
+    }
+}

@@ -66,6 +66,15 @@ impl CodedReason {
         Self { also: Some(Box::new(also)), ..self }
     }
 
+    /// The files of a command of a named `map`, if this reason or a further one names them.
+    #[must_use]
+    pub fn files(&self) -> Option<&str> {
+        match self.kind() {
+            ReasonKind::ForFiles { files } => Some(files),
+            _ => self.also.as_ref()?.files(),
+        }
+    }
+
     /// Says where and why a task is suspended, if that is the reason.
     #[must_use]
     pub fn suspension(&self) -> Option<String> {

@@ -67,10 +67,12 @@ impl TableRow for TaskView {
     }
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let error = self.error.as_ref().map(error_line);
-        let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
+        let files = self.cause.as_ref().and_then(CodedReason::files).map(str::to_owned);
+        let cause = self.cause.as_ref().filter(|cause| !matches!(cause.kind(), ReasonKind::ForFiles { .. }));
+        let why = note(cause, self.detail.as_ref().or(self.reason.as_ref()), error);
         let saved = self.checkpoint.as_ref().map(|view| checkpoint::note(view, style));
         let note =
-            saved.into_iter().chain(Some(note).filter(|note| !note.is_empty())).rev().collect::<Vec<_>>().join("; ");
+            Vec::from_iter([files, Some(why), saved].into_iter().flatten().filter(|it| !it.is_empty())).join("; ");
         vec![
             StyledCell::new(&self.task_id),
             StyledCell::some(self.task_type.as_ref()),

@@ -17,6 +17,9 @@ use rc_scheduler::{
     UnmetRequirement, dependency_groups, why_it_waits,
 };
 
+/// The time in which a coordinator decides about a failed attempt.
+const DECISION_MS: u64 = 2_000;
+
 /// The status of a task, with a reason.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StatusNow {
@@ -74,6 +77,9 @@ pub(super) fn of(
         |spec| with_notes(view, spec, view.rows(id, spec, record)),
     );
 
+    if let Some(waiting) = waiting_for_rerun(&state, &status_now, now) {
+        return waiting;
+    }
     if status_now.reason.is_none()
         && let Some(spec) = spec
         && let Some(note) = held_up(view, id, spec)
@@ -81,6 +87,29 @@ pub(super) fn of(
         return StatusNow::plain(status_now.status).or_note(|| Some(note));
     }
     status_now
+}
+
+/// The status of a task whose attempt has asked for a device with a program, if the usual one would mislead.
+///
+/// The coordinator records a final failure at once. A task that is still open after that time waits for another attempt,
+/// whatever its retry policy says.
+fn waiting_for_rerun(state: &ResolvedState<'_>, usual: &StatusNow, now: ClockTimes) -> Option<StatusNow> {
+    use RerunCause::{AwaitsProgram, MissingInPipeline, MissingProgram, Placeholder};
+
+    let (_, outcome) = state.failure().filter(|_| state.status() == Status::Retrying)?;
+    let cause = outcome.cause()?;
+    let has_waited = now.wall_ms.saturating_sub(outcome.finished_wall_ms) > DECISION_MS;
+    let seems_to_run = usual.status == Status::Running && has_waited;
+    let blames_speed = usual.cause.as_ref().is_some_and(|it| matches!(it.kind(), ReasonKind::BusyMayBeSooner));
+
+    let why = match cause {
+        AwaitsProgram | Placeholder | MissingProgram | MissingInPipeline if seems_to_run || blames_speed => {
+            ReasonKind::WaitsForProgram
+        }
+        _ if seems_to_run => ReasonKind::NotAcceptedYet,
+        _ => return None,
+    };
+    Some(StatusNow::waits(Status::Retrying, Reason::Resources, why))
 }
 
 /// The note for a late command that no other device may take over.

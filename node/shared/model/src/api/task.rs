@@ -4,8 +4,9 @@ use super::command_line::command_line;
 use super::{CheckpointView, DeviceNames, ErrorView, UsageView};
 use crate::command::inline_files::{INPUTS_FIELD, InlineFiles};
 use crate::command::payload::CommandPayload;
+use crate::job::JobRef;
 use crate::log_event::AttemptProgress;
-use crate::reasons::CodedReason;
+use crate::reasons::{CodedReason, ReasonKind};
 use crate::reports::{AttemptReport, HistoryRow, TaskReport};
 use crate::task::metadata::TaskMetadata;
 use crate::task::request::requirements::RequirementsRequest;
@@ -271,6 +272,15 @@ impl TaskReport {
     }
 }
 
+/// The reason of a task. That of a named `map` ends with the command's files, which its name does not show.
+fn cause_with_files(report: &TaskReport) -> Option<CodedReason> {
+    let files = report.spec.as_ref().and_then(|spec| Some(JobRef::of(spec).labels().map_files()?.to_owned()));
+    match (report.cause.clone(), files.map(|files| ReasonKind::ForFiles { files })) {
+        (Some(cause), Some(files)) => Some(cause.and_also(files)),
+        (cause, files) => cause.or(files.map(CodedReason::from)),
+    }
+}
+
 impl TaskView {
     /// Converts a task for a list.
     #[must_use]
@@ -285,7 +295,7 @@ impl TaskView {
             status: report.status.word().to_owned(),
             reason: report.reason.map(|reason| reason.word().to_owned()),
             detail: report.detail.clone(),
-            cause: report.cause.clone(),
+            cause: cause_with_files(report),
             device: report.device.map(|device| names.name(device)),
             device_id: report.device.map(|device| device.to_string()),
             priority: spec.map(|spec| spec.priority.word().to_owned()),

@@ -44,6 +44,7 @@ reasons! {
     NoDevice "no_device" => "no device is suitable",
     AllBusy "all_busy" => "all suitable devices are busy",
     BusyMayBeSooner "busy_may_be_sooner" => "a busy device may finish it sooner than the free ones",
+    WaitsForProgram "waits_for_program" => "waits for a device that has its programs",
     NotAcceptedYet "not_accepted_yet" => "no suitable device has accepted it yet",
     DevicesLeft "devices_left" =>
         "every device that it may run on has left the cluster; submit it again for another one",
@@ -159,6 +160,7 @@ reasons! {
     WhenLessBusy "when_less_busy" => "when its CPU is less busy",
 
     // Attempts, histories and events.
+    ForFiles "for_files" { files: String } => format!("for {files}"),
     AttemptEnded "attempt_ended" { how: AttemptEnd } => how.words(),
     Assigned "assigned" { attempt: u32, is_copy: bool, score_ppm: u32 } => {
         let copy = if *is_copy { "copy beside " } else { "" };
