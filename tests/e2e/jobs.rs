@@ -12,6 +12,7 @@ mod listing;
 pub(crate) mod removal;
 pub(crate) mod sweeps;
 pub(crate) mod templates;
+mod time_left;
 pub(crate) mod waiting_results;
 
 use crate::map::jobs::{counts, start};

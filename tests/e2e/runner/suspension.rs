@@ -82,7 +82,7 @@ impl LongCommands {
         Self { seconds: format!("{}.{}", 900 + MADE.fetch_add(1, Ordering::Relaxed), std::process::id()) }
     }
 
-    fn script(&self) -> String {
+    pub fn script(&self) -> String {
         format!("echo begun; sleep {} & wait; echo done", self.seconds)
     }
 

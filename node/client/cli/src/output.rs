@@ -12,7 +12,7 @@ mod table;
 mod words;
 
 pub(super) use super::width::{columns, prose_for_stderr, shown_lines};
-pub(super) use batch::{BatchActionResult, blocks, progress_line};
+pub(super) use batch::{BatchActionResult, blocks, outlook, progress_line};
 pub(super) use fit::{TableFit, clip_start, short_id};
 pub(super) use rows::result_card;
 pub(super) use rows::uses;

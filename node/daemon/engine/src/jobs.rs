@@ -20,6 +20,7 @@ pub mod search;
 mod single;
 mod submit;
 mod target;
+mod time_left;
 mod timeline;
 
 pub(crate) use batch::cancel_all;

@@ -25,6 +25,6 @@ pub use labels::{
     FILES_LABEL, FOLLOWING_LABEL, JOB_LABEL, JobLabels, MAP_LABEL, NUMBER_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX,
     detached_batch_name,
 };
-pub use progress::seconds_left;
+pub use progress::{JobSample, SampledRun, seconds_left};
 pub use rc_scheduler::retention::job_of_agent;
 pub use reference::JobRef;

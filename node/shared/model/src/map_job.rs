@@ -112,8 +112,11 @@ pub struct MapProgress {
     pub running: u32,
     /// The task of the oldest of those commands.
     pub oldest_task: Option<String>,
-    /// The estimated time left.
+    /// The time left at the pace so far. The job's view has a better estimate.
     pub eta_seconds: Option<f64>,
+    /// The number of files that a command gets, if that is more than one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files_each: Option<u32>,
     /// The completed files by the name of the device that did them.
     pub devices: BTreeMap<String, u32>,
     /// The attempts of its commands that do not count.

@@ -6,7 +6,7 @@ use crate::client::ApiClient;
 use crate::deliver::task_result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
 use crate::notices::{NoticeKind, NoticeLog, PendingNotice};
-use crate::output::{FormatPrinter, OutputFormat, blocks, progress_line};
+use crate::output::{FormatPrinter, OutputFormat, blocks, outlook, progress_line};
 use crate::progress::ProgressReporter;
 use rc_node_base::units::show_duration;
 use rc_node_map::job::JobOutcome;
@@ -86,8 +86,12 @@ pub(super) struct MapReport {
     pub(super) helpers: HelpingDevices,
     /// The time of this run is not that of its commands.
     pub(super) is_collecting: bool,
-    /// The progress of the detached commands, which `attach` shows while it waits for them.
-    pub(super) detached_job: Option<BatchView>,
+    /// The job as the cluster sees it, while it is open and a terminal shows its progress.
+    pub(super) job: Option<BatchView>,
+    /// The terminal has closed, so output stays with its task.
+    pub(super) is_muted: bool,
+    /// The most files that a command has got.
+    pub(super) files_each: usize,
     /// The words about suspended commands.
     pub(super) suspended: Option<String>,
     /// A copy of the standard output, for a later attempt of an agent.
@@ -127,7 +131,9 @@ impl MapReport {
             jobs: None,
             helpers: HelpingDevices::default(),
             is_collecting: false,
-            detached_job: None,
+            job: None,
+            is_muted: false,
+            files_each: 1,
             suspended: None,
             copy: None,
         }
@@ -149,14 +155,13 @@ impl MapReport {
         if !self.progress.is_terminal() {
             return;
         }
-        if let Some(job) = &self.detached_job {
+        if self.is_collecting
+            && let Some(job) = &self.job
+        {
             return self.progress.tell(&progress_line(job, self.suspended.as_deref()), "");
         }
         if self.detached > 0 {
             return self.progress.tell(&format!("storing the files: {} of {total}", self.handled()), "");
-        }
-        if let Some(words) = &self.suspended {
-            return self.progress.tell(&format!("{} of {total}, {words}", self.handled()), "");
         }
 
         let mut text = blocks(self.completed + self.skipped, self.failed, total);
@@ -164,14 +169,10 @@ impl MapReport {
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
         }
-        if self.ended() > 0 {
+        if self.ended() > 0 && self.suspended.is_none() {
             text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));
         }
-        if let Some(time) = self.time_left(total)
-            && is_final
-        {
-            text.push_str(&format!(", {} left", show_duration(time)));
-        }
+        text.push_str(&outlook(self.job.as_ref().filter(|_| is_final), self.suspended.as_deref()));
         self.progress.tell(&text, "");
     }
 
@@ -195,6 +196,7 @@ impl MapReport {
             failed: count(self.failed),
             running: count(running),
             eta_seconds: self.time_left(total).filter(|_| is_final).map(|time| time.as_secs_f64().round()),
+            files_each: (self.files_each > 1).then(|| count(self.files_each)),
             devices: self.devices.clone(),
             repeated: self.remarks.repeated.clone(),
             suspensions: self.remarks.suspensions.clone(),
@@ -345,6 +347,9 @@ impl MapReport {
         task: String,
         done: Option<JournalEntry>,
     ) -> Result<Vec<JournalEntry>, CliError> {
+        if self.is_muted {
+            return Ok(Vec::new());
+        }
         if !self.keep_order {
             self.write(output.as_ref())?;
             return Ok(done.into_iter().collect());

@@ -36,10 +36,12 @@ use rc_node_model::routes::{BLOBS, CANCEL_BATCH};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 /// Pause between two looks at the devices.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Pause between two questions for the job's time left.
+const VIEW_EVERY: Duration = Duration::from_millis(1_500);
 /// The share of this device's room for blobs that files under way may take.
 const ROOM_SHARE: u64 = 4;
 
@@ -85,6 +87,7 @@ pub(super) struct MapRun<'a> {
     delays: DelayWatch,
     online: BTreeSet<String>,
     batch: DetachedBatch,
+    viewed_at: Instant,
 }
 
 impl<'a> MapRun<'a> {
@@ -117,6 +120,7 @@ impl<'a> MapRun<'a> {
             delays: DelayWatch::default(),
             online: BTreeSet::new(),
             batch: DetachedBatch::new(&work.place.data_dir, jobs),
+            viewed_at: Instant::now(),
         }
     }
 
@@ -393,6 +397,7 @@ impl<'a> MapRun<'a> {
             self.note_printed(printed)?;
         }
         if !plan.names.is_empty() {
+            self.report.files_each = self.report.files_each.max(plan.names.len());
             let turn = self.report.next_turn();
             let resume::GroupPlan { names, subject, bytes, .. } = plan;
             self.planned.push(PlannedCommand { number: self.number, turn, names, subject, bytes, sent });
@@ -480,9 +485,10 @@ impl<'a> MapRun<'a> {
             let running = self.work.tasks.borrow().len() * self.work.command.template.group_size().max(1);
             record.update(MapProgress { oldest_task: task, ..self.report.job_progress(self.names.total(), running) });
         }
-        if matches!(self.role, RunRole::Collecting) && self.report.progress.is_terminal() {
+        if self.report.progress.is_terminal() && self.viewed_at.elapsed() >= VIEW_EVERY {
+            self.viewed_at = Instant::now();
             let view = rc_node_client::follow::job_view(&mut session.client, &self.work.job_id()).await;
-            self.report.detached_job = view.ok().filter(|view| !view.is_over());
+            self.report.job = view.ok().filter(|view| !view.is_over());
         }
         self.report.tell(self.names.total());
         Ok(())

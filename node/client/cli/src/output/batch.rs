@@ -5,7 +5,7 @@ use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::states::BatchCount;
-use rc_scheduler::Reason;
+use rc_scheduler::{Reason, Status};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -175,21 +175,20 @@ pub(crate) fn blocks(good: usize, bad: usize, total: usize) -> String {
     format!("[{}{}{}]", "#".repeat(good), "!".repeat(ended - good), ".".repeat(WIDTH - ended))
 }
 
-/// Progress bar, number of completed tasks, and estimated time left.
-fn bar(batch: &BatchView) -> String {
+/// The end of a progress line: the words about suspended commands, or else the time left, or else how many commands run.
+pub(crate) fn outlook(job: Option<&BatchView>, suspended: Option<&str>) -> String {
+    let left = || Some(format!("{} left", eta(job?)?));
+    let running = || Some(format!("{} running", job?.by_status.get(Status::Running.word())?));
+    let words = suspended.map(str::to_owned).or_else(left).or_else(running);
+    words.map(|words| format!(", {words}")).unwrap_or_default()
+}
+
+/// The progress line of a job: a bar, the number of completed tasks, and the [`outlook`].
+pub(crate) fn progress_line(batch: &BatchView, suspended: Option<&str>) -> String {
     let bar = blocks(batch.completed, batch.failed + batch.cancelled, batch.total);
     let some = |count: usize, word: &str| if count > 0 { format!(", {count} {word}") } else { String::new() };
     let bad = some(batch.failed, "failed") + &some(batch.cancelled, "cancelled");
-    let eta = eta(batch).map_or_else(String::new, |eta| format!(", {eta} left"));
-    format!("{bar} {} of {} ({}){bad}{eta}", batch.completed, batch.total, percent(batch))
-}
-
-/// The progress line of a job. The words about suspended commands need the room of the bar.
-pub(crate) fn progress_line(batch: &BatchView, suspended: Option<&str>) -> String {
-    match suspended {
-        Some(words) => format!("{} of {}, {words}", batch.completed, batch.total),
-        None => bar(batch),
-    }
+    format!("{bar} {} of {} ({}){bad}{}", batch.completed, batch.total, percent(batch), outlook(Some(batch), suspended))
 }
 
 #[cfg(test)]
@@ -205,7 +204,7 @@ mod tests {
             let statuses = of(completed, Status::Completed).chain(of(failed, Status::Failed));
             let statuses = statuses.chain(of(open, Status::Pending)).collect();
             let found = BatchFound { batch: BatchId([1; 16]), statuses, rounds: vec![], tasks: vec![] };
-            let text = bar(&BatchView::new(&found, vec![], &BatchHead::default(), 1_000, 61_000));
+            let text = progress_line(&BatchView::new(&found, vec![], &BatchHead::default(), 1_000, 61_000), None);
             assert_eq!(text.find(']'), Some(25), "{text}");
             assert_eq!(text.contains("failed"), failed > 0, "{text}");
             assert_eq!(text.contains("left"), open > 0 && completed + failed > 0, "{text}");

@@ -3,6 +3,7 @@
 use super::batch::state::{BatchState, TaskFilter};
 use super::batch::{cancel_all, retry_all, view_with_rows};
 use super::map::MapJob;
+use super::time_left::JobCommands;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchDone, BatchView};
@@ -36,10 +37,11 @@ impl Job {
         let filter = TaskFilter::first(0, &[]);
         let state = BatchState::of(cluster, id, filter).await?;
         let map = MapJob::of(cluster, &state).await?;
-        let view = match &map {
+        let mut view = match &map {
             Some(map) => map.view(cluster, state.view, filter).await,
             None => state.view,
         };
+        view.eta_seconds = commands_of(id, map.as_ref()).seconds_left(cluster, &view).await;
         Ok(Self { id, view, map })
     }
 
@@ -61,10 +63,14 @@ impl Job {
         state: BatchState,
         filter: TaskFilter<'_>,
     ) -> Result<BatchView, ApiProblem> {
-        Ok(match MapJob::of(cluster, &state).await? {
+        let map = MapJob::of(cluster, &state).await?;
+        let commands = commands_of(state.found.batch, map.as_ref());
+        let mut view = match map {
             Some(map) => map.view(cluster, state.view, filter).await,
             None => view_with_rows(cluster, state, filter.limit).await,
-        })
+        };
+        view.eta_seconds = commands.seconds_left(cluster, &view).await;
+        Ok(view)
     }
 
     /// Cancels all work that has not ended.
@@ -182,6 +188,15 @@ impl Job {
 
 fn user_batch(job: BatchId, map: Option<&MapJob>) -> Option<BatchId> {
     map.map_or(Some(job), |map| map.detached().map(|(batch, _)| batch))
+}
+
+fn commands_of(job: BatchId, map: Option<&MapJob>) -> JobCommands {
+    JobCommands {
+        job,
+        batch: user_batch(job, map),
+        agent: map.and_then(MapJob::agent),
+        files_each: map.and_then(|map| map.progress.files_each).map_or(1, |files| files.max(1) as usize),
+    }
 }
 
 async fn list_tasks<N: NodeApi>(

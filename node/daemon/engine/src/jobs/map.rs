@@ -259,6 +259,10 @@ impl MapJob {
         format!("only {device} has these files; repeat the command there with --resume")
     }
 
+    pub(super) fn agent(&self) -> Option<TaskId> {
+        if self.has_agent { self.process_task.as_ref().map(|task| task.id) } else { None }
+    }
+
     pub(super) fn detached(&self) -> Option<(BatchId, usize)> {
         let detached = self.progress.detached.as_ref()?;
         Some((detached.batch_id.parse().ok()?, detached.files as usize))

@@ -42,6 +42,7 @@ struct DeviceTable {
     offered: HashSet<String>,
     permissions: HashSet<String>,
     has_windows: bool,
+    speeds_permille: HashMap<DeviceId, u32>,
     versions: HashSet<String>,
     /// The devices with 0.3.0 or later, which are recognised by [`PROJECTS_CAPABILITY`].
     updated: Vec<Capacity>,
@@ -58,6 +59,7 @@ impl DeviceTable {
                 table.updated.push(capacity.clone());
             }
             table.has_windows |= capacity.platform == "windows";
+            table.speeds_permille.extend(capacity.speed_permille.map(|speed| (peer.id, speed)));
             table.offered.extend(capacity.task_types);
             table.permissions.extend(capacity.permissions);
             table.given.push((peer.id, capacity.name));
@@ -83,6 +85,11 @@ impl KnownDevices {
     /// Whether the owner of any device grants this permission.
     pub(crate) fn grants(&self, permission: &str) -> bool {
         self.0.permissions.contains(permission)
+    }
+
+    /// The speed of one core of a device; 1 if it is not known.
+    pub(crate) fn speed(&self, device: DeviceId) -> f64 {
+        self.0.speeds_permille.get(&device).map_or(1.0, |permille| f64::from((*permille).max(1)) / 1e3)
     }
 
     /// Whether any device runs Windows.

@@ -153,8 +153,8 @@ pub struct BatchView {
     /// Number of tasks by status. `waiting` tasks have no device yet, so each is `queued` or `pending`; `unknown` tasks
     /// are on none of the devices that answered.
     pub by_status: BTreeMap<String, usize>,
-    /// Estimated seconds until all tasks have ended, at the current pace. Unknown before the first task has ended, and
-    /// when none is left. After a retry, only the pace of the retried tasks counts.
+    /// Estimated seconds until all tasks have ended, from the run times so far and the speeds of the devices. Unknown
+    /// while too few tasks have completed, while none runs, and for a flow.
     pub eta_seconds: Option<f64>,
     /// Time of submission.
     pub submitted_at: Option<String>,
