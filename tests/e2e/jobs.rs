@@ -3,6 +3,7 @@
 pub(crate) mod aliases;
 pub(crate) mod batches;
 pub(crate) mod cancel;
+mod closed_terminal;
 pub(crate) mod each_device;
 pub(crate) mod flows;
 pub(crate) mod job_names;

@@ -30,10 +30,11 @@ use rc_node_client::prepare::{InputStager, PreparedJob, STDIN};
 use rc_node_model::api::AcceptedView;
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::task::request::TaskRequest;
+use rc_scheduler::TaskTraits;
 use rerun::ProgramRerun;
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// Runs the command, and returns its exit code.
@@ -243,6 +244,7 @@ async fn run(
     let rerun = (!session.is_embedded() && rerun.is_possible(&task, own)).then_some(rerun);
     let interrupt = InterruptListener::arm()?;
     let runs = CommandRuns::of_request(&task);
+    let outlasts_terminal = !session.is_embedded() && outlasts_terminal(&task, args);
     let Some(accepted) = submit(session, task).await?.pop() else {
         return Ok(ExitKind::ExecOurs.code());
     };
@@ -254,13 +256,22 @@ async fn run(
     let id = &accepted.task_id;
     let reads_terminal = args.terminal_key.is_some() || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     // A node in this process ends with it.
-    let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded(), runs };
+    let watched =
+        WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded(), outlasts_terminal, runs };
     let goes_on = !session.is_embedded() && args.terminal_key.is_none();
 
     match follow_to_end(paths, session, &watched, interrupt, rerun).await {
         Err(error) if goes_on => Err(error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}"))),
         ended => ended,
     }
+}
+
+/// Whether a command can finish without its user: it has no grant, no terminal and no input from a pipe.
+fn outlasts_terminal(task: &TaskRequest, args: &ExecArgs) -> bool {
+    let is_stdin_a_file = || system::stdin().and_then(|file| file.metadata()).is_ok_and(|found| found.is_file());
+    let is_file = |path: &Path| if path == Path::new(STDIN) { is_stdin_a_file() } else { path.is_file() };
+    let has_no_pipe = args.terminal_key.is_none() && args.files.stdin.iter().all(|path| is_file(path.as_ref()));
+    has_no_pipe && request::check_at(task.clone(), None).is_ok_and(|task| TaskTraits::of(&task.spec).grant.is_none())
 }
 
 /// Sends the task, and once more without `keep_files` if the node is too old for that field.

@@ -11,6 +11,10 @@ use tokio::signal::windows::{
     CtrlBreak, CtrlC, CtrlClose, CtrlShutdown, ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown,
 };
 
+/// 128 and the number of SIGHUP.
+#[cfg(unix)]
+const HANGUP_CODE: u8 = 129;
+
 fn cannot_catch(error: &std::io::Error) -> CliError {
     CliError::new(ExitKind::Failed, "cannot handle signals", strip_os_error_code(error), "")
 }
@@ -76,6 +80,15 @@ impl InterruptListener {
         self.hangup = None;
     }
 
+    /// Whether the terminal has closed. A write to it may fail before the signal comes, which then counts as received.
+    pub(super) fn has_hung_up(&mut self) -> bool {
+        let is_cut_off = rustix::termios::tcgetattr(std::io::stdout()).err() == Some(rustix::io::Errno::IO);
+        if is_cut_off && self.hangup.is_some() && self.code == ExitKind::Interrupted.code() {
+            self.code = HANGUP_CODE;
+        }
+        self.code == HANGUP_CODE
+    }
+
     /// The exit code after a signal: 128 and its number, as if it had ended the process.
     pub(super) const fn code(&self) -> u8 {
         self.code
@@ -118,6 +131,12 @@ impl InterruptListener {
             _ = self.shutdown.recv() => {}
             Some(()) = self.service.recv() => {}
         }
+    }
+
+    /// Windows ends a process within seconds after its console has closed, so its commands are cancelled.
+    #[expect(clippy::unused_self, reason = "the same call on all systems")]
+    pub(super) const fn has_hung_up(&self) -> bool {
+        false
     }
 
     /// The exit code after one of them.

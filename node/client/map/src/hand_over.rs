@@ -1,4 +1,4 @@
-//! Signals that a `map` is being detached, so that its commands are left to the cluster.
+//! Signals that a `map` is being detached or has lost its terminal, so that its commands are left to the cluster.
 
 use rc_node_model::command::inline_files::InlineRoom;
 use rc_node_model::map_job::LISTED_COMMANDS_MAX;
@@ -13,6 +13,8 @@ const INLINE_BYTES_MAX: u64 = 32 << 20;
 pub struct HandOver {
     has_begun: Cell<bool>,
     begun: Notify,
+    is_hung_up: Cell<bool>,
+    hangup: Notify,
     /// The number of calls of `admits_running`.
     left_running: Cell<usize>,
     inline_bytes: Cell<u64>,
@@ -35,9 +37,21 @@ impl HandOver {
         }
     }
 
+    /// Makes all commands end at once. Those that have a task count as detached, whatever its state.
+    pub fn hang_up(&self) {
+        self.is_hung_up.set(true);
+        self.hangup.notify_waiters();
+    }
+
+    pub(crate) async fn hung_up(&self) {
+        if !self.is_hung_up.get() {
+            self.hangup.notified().await;
+        }
+    }
+
     /// Counts one more task that is to keep running, and returns whether it may. The number is limited, because the job's
     /// report has to list each such task.
-    pub(crate) fn admits_running(&self) -> bool {
+    pub fn admits_running(&self) -> bool {
         let earlier = self.left_running.get();
         self.left_running.set(earlier + 1);
         earlier < LISTED_COMMANDS_MAX

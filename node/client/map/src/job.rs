@@ -161,6 +161,8 @@ struct MapJob<'a> {
     /// The runs that were discarded and repeated.
     repeated: Vec<Repetition>,
     suspensions: Vec<PastSuspension>,
+    /// The task of the current run, until its results are written.
+    task: Option<String>,
     /// The device of the latest run.
     device: String,
     began: SystemTime,
@@ -214,7 +216,11 @@ impl MapContext {
         if sent.is_none() {
             job.note_differences(typed_files);
         }
-        let mut outcome = job.run_with_reruns(typed_files, sent).await?;
+        let mut outcome = tokio::select! {
+            biased;
+            () = self.hand_over.hung_up() => return Ok(job.after_hangup()),
+            outcome = job.run_with_reruns(typed_files, sent) => outcome?,
+        };
 
         if outcome.failure.is_none() && !outcome.is_detached {
             self.begun.note(names, CommandStep::Done);
@@ -264,6 +270,7 @@ impl<'a> MapJob<'a> {
             notices: Vec::new(),
             repeated: Vec::new(),
             suspensions: Vec::new(),
+            task: None,
             device: String::new(),
             began: SystemTime::now(),
         }
@@ -287,6 +294,7 @@ impl<'a> MapJob<'a> {
                 None => self.run_once().await,
             };
 
+            self.task = None;
             work.tasks.borrow_mut().remove(&self.number);
             work.inline.borrow_mut().release(std::mem::take(&mut self.inline_bytes));
             work.uploads.put_back(self.client, self.held.drain(..)).await;
@@ -388,6 +396,7 @@ impl<'a> MapJob<'a> {
     ) -> Result<RunEnd, CliError> {
         let work = self.work;
         work.begun.note(self.names, CommandStep::Accepted(task));
+        self.task = Some(task.to_owned());
         loop {
             let end = async {
                 match OptionFuture::from(streamed.take()).await {

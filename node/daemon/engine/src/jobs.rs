@@ -9,6 +9,7 @@
 
 mod batch;
 mod flow;
+mod grace;
 mod job;
 mod large;
 mod legacy;
@@ -25,6 +26,7 @@ mod timeline;
 
 pub(crate) use batch::cancel_all;
 pub(crate) use batch::state::{BatchState, TaskFilter};
+pub(crate) use grace::watch_grace_times;
 pub(crate) use job::{FetchLine, Job};
 pub(crate) use large::parts::never_run;
 pub use large::parts::unpack as unpack_part;

@@ -12,6 +12,7 @@ use crate::deliver::task_result::{command_output, failure, print_streams, save_h
 use crate::describe::command_files::FlagInputs;
 use crate::error::{CliError, ExitKind};
 use crate::follow::explanation::advice;
+use crate::follow::hangup;
 use crate::follow::logs::{self, CommandRuns, PrintedLog, TaskLogFormat};
 use crate::follow::task::{self, NoFitReason, WaitLimits, WaitOutcome, WatchedState};
 use crate::interrupt::InterruptListener;
@@ -35,6 +36,8 @@ pub(crate) struct WatchedCommand<'a> {
     pub(crate) own: Option<OwnCommand<'a>>,
     /// Ctrl-C on a terminal asks what to do.
     pub(crate) asks: bool,
+    /// It is this process's own, and may finish after the terminal has closed.
+    pub(crate) outlasts_terminal: bool,
     pub(crate) runs: CommandRuns,
 }
 
@@ -63,6 +66,16 @@ pub(crate) async fn follow_to_end(
     let log = rerun.as_mut().and_then(|rerun| rerun.log.take());
     let log = log.unwrap_or_else(|| PrintedLog::for_command(watched.runs));
     let (outcome, seen) = attend(session, &mut client, watched, log, &mut interrupt, &mut progress).await?;
+
+    if matches!(outcome, ExecOutcome::Unread | ExecOutcome::Ended(WaitOutcome::Interrupted))
+        && watched.outlasts_terminal
+        && interrupt.has_hung_up()
+        && hangup::leave_running(&mut session.client.another(), id).await
+    {
+        note_detachment(paths, watched);
+        progress.notice(&hangup::notice(&format!("`rc-node attach {id}` gets the result")));
+        return Ok(interrupt.code());
+    }
 
     match outcome {
         ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
@@ -107,12 +120,17 @@ pub(crate) async fn follow_to_end(
             Ok(interrupt.code())
         }
         ExecOutcome::Detached => {
-            if let Some(own) = watched.own.filter(|own| own.spec.top() == Path::new(".")) {
-                own.prepared.note_detachment(paths, id);
-            }
+            note_detachment(paths, watched);
             progress.notice(&still_running(id));
             Ok(ExitKind::Ok.code())
         }
+    }
+}
+
+/// Records that the files of a command wait for `attach`.
+fn note_detachment(paths: &NodePaths, watched: &WatchedCommand<'_>) {
+    if let Some(own) = watched.own.filter(|own| own.spec.top() == Path::new(".")) {
+        own.prepared.note_detachment(paths, watched.id);
     }
 }
 
@@ -181,6 +199,9 @@ async fn conclude(
         tokio::select! {
             saved = saving => saved.map_err(|error| unsaved(error.into(), id, view))?,
             () = interrupt.hit() => {
+                if interrupt.has_hung_up() {
+                    note_detachment(paths, watched);
+                }
                 progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out {}", top.display()));
                 return Ok(interrupt.code());
             }

@@ -133,6 +133,12 @@ async fn collect(
     let (work, mut report) = super::prepare(paths, command, &args, stored.id).await?;
     report.is_collecting = true;
 
+    for listed in job.progress.commands.iter().filter(|listed| listed.error.is_none()) {
+        if let Some(task) = &listed.task_id {
+            crate::follow::hangup::withdraw_limit(&mut session.client, task).await;
+        }
+    }
+
     let (commands, files) = stored.commands().map_err(unread)?;
     let (names, sender) = NameSource::of_sent(files);
     let tasks = DetachedTasks::new(work.client(), stored.id);

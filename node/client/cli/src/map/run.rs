@@ -127,7 +127,12 @@ impl<'a> MapRun<'a> {
     /// Works on all files, and returns the exit code.
     pub(super) async fn all(mut self, session: &mut NodeSession) -> Result<u8, CliError> {
         let mut interrupt = InterruptListener::arm()?;
-        let ending = self.until_end(session, &mut interrupt).await;
+        let mut ending = self.until_end(session, &mut interrupt).await;
+        if matches!(ending, Ok(RunEnding::Interrupted) | Err(_)) && interrupt.has_hung_up() {
+            // If that fails, the commands are cancelled.
+            let are_left = self.leave_running(session).await.unwrap_or(false);
+            ending = Ok(if are_left { RunEnding::Detached(interrupt.code()) } else { RunEnding::Interrupted });
+        }
         self.running.clear();
         self.work.uploads.release_common(&mut session.client).await;
 

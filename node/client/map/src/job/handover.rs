@@ -46,6 +46,12 @@ impl MapJob<'_> {
         RunEnd::finished(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() })
     }
 
+    /// The outcome of a command that was interrupted by a closed terminal. It is empty unless the command has a task.
+    pub(super) fn after_hangup(&self) -> JobOutcome {
+        let Some(task) = self.task.clone() else { return JobOutcome::default() };
+        JobOutcome { sent: Some(self.as_sent(Some(&task))), task, is_detached: true, ..JobOutcome::default() }
+    }
+
     /// Decides what happens to an unfinished task when the job is detached: it keeps running if another device runs it.
     /// Otherwise it is cancelled, and its command goes into the batch. Returns `None` if the caller has to wait for the
     /// task's end instead.

@@ -26,6 +26,7 @@ pub(super) fn spawn_runners(handle: &NodeHandle, ports: Vec<ForwardRule>) -> Joi
     }
 
     runners.spawn(crate::jobs::watch_map_processes(cluster.clone()));
+    runners.spawn(crate::jobs::watch_grace_times(handle.detached()));
     runners.spawn(crate::jobs::run_large_batches(cluster));
     runners.spawn(crate::secrets::run(handle.detached()));
     runners.spawn(crate::software::run(handle.detached()));

@@ -14,7 +14,7 @@ use rc_node_model::api::{
 };
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
-use rc_node_model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
+use rc_node_model::routes::{self, CancelLaterQuery, ResultQuery, TaskListQuery, TaskQuery};
 use rc_node_model::task::trace::TaskTrace;
 use rc_scheduler::{DeviceId, Status, TaskId};
 use std::time::Duration;
@@ -23,6 +23,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::TASKS, list::<N>);
     table.add(routes::TASK, show::<N>);
     table.add(routes::CANCEL, cancel::<N>);
+    table.add(routes::CANCEL_LATER, cancel_later::<N>);
     table.add(routes::RETRY, retry::<N>);
     table.add(routes::HISTORY, history::<N>);
     table.add(routes::EXPLAIN, explain::<N>);
@@ -142,6 +143,23 @@ pub(super) async fn cancel<N: NodeApi>(
     let id = app.resolve_open(&id).await?;
     let status = app.node().cancel(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
+}
+
+/// Answers whether the task has a time now.
+async fn cancel_later<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<CancelLaterQuery>, QueryRejection>,
+) -> Result<Json<bool>, ApiProblem> {
+    let after = query?.after;
+    if after.is_some_and(|seconds| !(0.0..=SECONDS_MAX).contains(&seconds)) {
+        return Err(InvalidRequest::new("after", format!("must be 0 to {SECONDS_MAX} seconds")).into());
+    }
+
+    let id = app.resolve_own(&id).await?;
+    app.node().task(id).await?;
+    app.jobs().cancel_later(id, after.map(Duration::from_secs_f64))?;
+    Ok(Json(after.is_some()))
 }
 
 /// Retries a task that ended without a result.

@@ -17,6 +17,8 @@ routes! {
     TASK: Quick = GET "/v1/tasks/{id}" (TaskQuery) -> TaskDetail;
     /// Cancels a task.
     CANCEL: Quick = DELETE "/v1/tasks/{id}" () -> CancelledView;
+    /// Cancels a task after a time, unless it has ended by then. Only this device keeps that time.
+    CANCEL_LATER: Quick = POST "/v1/tasks/{id}/cancel-later" (CancelLaterQuery) -> bool;
     /// Retries a failed, timed-out or cancelled task.
     RETRY: Quick = POST "/v1/tasks/{id}/retry" () -> CancelledView;
     /// Every recorded step of a task.
@@ -62,6 +64,17 @@ pub struct ResultQuery {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
     #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
     pub wait: Option<f64>,
+}
+
+/// The query of [`CANCEL_LATER`].
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct CancelLaterQuery {
+    /// The time in seconds. Without it, an earlier request is withdrawn.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
+    #[cfg_attr(test, schemars(range(min = 0, max = crate::conventions::SECONDS_MAX)))]
+    pub after: Option<f64>,
 }
 
 /// The query of [`TASK`].

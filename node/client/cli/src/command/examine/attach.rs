@@ -49,9 +49,15 @@ async fn attach_task(paths: &NodePaths, mut session: NodeSession, id: &str) -> R
         return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
 
+    crate::follow::hangup::withdraw_limit(&mut session.client, &task.task_id).await;
     let history = session.client.call(HISTORY.of(&task.task_id)).await.unwrap_or_default();
-    let watched =
-        WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task, &history) };
+    let watched = WatchedCommand {
+        id: &task.task_id,
+        own: None,
+        asks: true,
+        outlasts_terminal: false,
+        runs: CommandRuns::of_task(&task, &history),
+    };
     let code = follow_to_end(paths, &mut session, &watched, InterruptListener::arm()?, None).await;
     if !matches!(code, Ok(0)) {
         aftermath::dismiss(&mut session.client, &[&task.task_id]).await;

@@ -1,8 +1,12 @@
-//! Ends a run: sums it up, or cancels its tasks.
+//! Ends a run: sums it up, lets its tasks finish, or cancels them.
 
 use super::{MapRun, RunRole};
+use crate::error::CliError;
+use crate::follow::hangup;
+use crate::map::detach;
 use crate::notices::NoticeKind;
 use crate::session::NodeSession;
+use futures_util::StreamExt;
 use rc_node_model::routes::{CANCEL, CANCEL_BATCH, MAP_COMPLETED, MapCompletedQuery, NOT_LIVE, TASK};
 use rc_scheduler::Status;
 
@@ -39,10 +43,44 @@ impl MapRun<'_> {
         !task.is_ok_and(|task| matches!(task.status(), Some(Status::Cancelling | Status::Cancelled)))
     }
 
+    /// Lets the running commands finish without this process, whose terminal has closed. Returns whether there are any.
+    pub(super) async fn leave_running(&mut self, session: &mut NodeSession) -> Result<bool, CliError> {
+        let work = self.work;
+        let has_grant = work.command.traits.get().is_none_or(|traits| traits.grant.is_some());
+        let has_piped_input = self.args.pipe || detach::check_flags(self.args).is_err();
+        // A node in this process ends with it.
+        if has_grant || has_piped_input || session.is_embedded() || work.hand_over.has_begun() {
+            return Ok(false);
+        }
+        let (RunRole::Attached(file), Some(record)) = (&mut self.role, &mut self.record) else { return Ok(false) };
+        record.begun().await?;
+
+        self.report.is_muted = true;
+        work.hand_over.hang_up();
+        while let Some((command, outcome, _)) = self.running.next().await {
+            let mut outcome = outcome?;
+            let Some(sent) = outcome.sent.take() else { continue };
+            if work.hand_over.admits_running() && hangup::leave_running(&mut session.client, &outcome.task).await {
+                file.add(&sent)?;
+                work.tasks.borrow_mut().remove(&command.number);
+                self.report.add(&mut session.client, (command.number, command.turn), &command.names, outcome).await?;
+            }
+        }
+        if !self.report.has_detached() {
+            return Ok(false);
+        }
+
+        work.journal.borrow_mut().settle()?;
+        file.mark_detached()?;
+        self.end_record().await;
+        self.report.progress.notice(&hangup::notice("the same command with --resume does the rest"));
+        Ok(true)
+    }
+
     /// Ends the job before all its commands have ended.
     pub(super) async fn stop(&mut self, session: &mut NodeSession) {
+        self.work.tasks.borrow_mut().extend(self.report.take_back_detached());
         if self.work.hand_over.has_begun() {
-            self.work.tasks.borrow_mut().extend(self.report.take_back_detached());
             // The node may have accepted it.
             drop(session.client.call(CANCEL_BATCH.of(&self.work.batch_name())).await);
         }

@@ -86,7 +86,7 @@ async fn send_and_follow(
     own.prepared.note_submission(paths, id);
     print_notices(session, args, &accepted, &mut progress);
 
-    let watched = WatchedCommand { id, own: Some(own), asks: false, runs };
+    let watched = WatchedCommand { id, own: Some(own), asks: false, outlasts_terminal: false, runs };
     match follow_queued(paths, session, &watched, &mut interrupt).await {
         Ok(ControlFlow::Break(code)) => Ok(code),
         Ok(ControlFlow::Continue(outcome)) => {
