@@ -130,6 +130,13 @@ impl<'a> SchedulerView<'a> {
         if device == self.0.env.me() { None } else { self.0.devices.get(device) }
     }
 
+    /// Whether a device has come back within this time, after it was offline.
+    #[must_use]
+    pub fn has_returned_within(&self, device: DeviceId, time: TimeSpan) -> bool {
+        let returned = self.0.peers.get(device).and_then(|peer| peer.returned);
+        returned.is_some_and(|at| self.0.env.now().since(at) < time)
+    }
+
     /// The other devices.
     pub fn peers(&self) -> impl Iterator<Item = PeerSnapshot<'a>> + use<'a> {
         let core = self.0;

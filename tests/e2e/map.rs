@@ -7,6 +7,7 @@ pub(crate) mod groups;
 pub(crate) mod jobs;
 pub(crate) mod order;
 pub(crate) mod originals;
+mod second_home;
 pub(crate) mod trees;
 pub(crate) mod values;
 pub(crate) mod watch;

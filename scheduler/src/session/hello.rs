@@ -180,6 +180,7 @@ impl Scheduler {
 
         if returns {
             self.peers.returned = Some(now);
+            self.peer_mut(from).returned = Some(now);
             // It may have acted while this device took it for dead, also on tasks accepted here.
             self.store.forget_accepted_here();
             self.find_neighbours();

@@ -55,6 +55,8 @@ pub(crate) struct PeerSession {
     pub(super) answered: MonoTime,
     /// When the latest echoed beat was sent. Unlike `heard`, nothing else counts.
     pub(super) echoed: MonoTime,
+    /// When it last came back after it was lost.
+    pub(crate) returned: Option<MonoTime>,
     /// It is a neighbour.
     pub(super) is_neighbour: bool,
     /// This device sends it heartbeats and expects echoes.
@@ -101,6 +103,7 @@ impl PeerSession {
             heard: now,
             answered: now,
             echoed: MonoTime(0),
+            returned: None,
             is_neighbour: true,
             beats: true,
             probed: None,

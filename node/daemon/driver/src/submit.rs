@@ -12,7 +12,7 @@ pub mod task_data;
 use crate::handle::DriverHandle;
 use crate::handle::pending::AcceptedTasks;
 use crate::handle::request::DriverRequest;
-use crate::submit::blob_replicas::replica_hosts;
+use crate::submit::blob_replicas::{DepartureRisk, replica_hosts};
 use crate::submit::early_start::{PORTION_BYTES, UnansweredTasks, copy_beside_work};
 use crate::submit::task_data::note_for_placement;
 use rc_node_base::clock;
@@ -187,8 +187,15 @@ impl DriverHandle {
     /// The devices that could store the blobs of tasks, the best first.
     async fn hosts_for(&self, tasks: &[NewTask], named: &[BlobRef]) -> Result<Vec<DeviceId>, DriverError> {
         let first = tasks.iter().map(|task| &task.spec).find(|spec| spec.all_blobs().next().is_some()).cloned();
-        let hosts = self.query(move |driver| replica_hosts(driver.core.view(), first.as_ref())).await?;
-        Ok(self.blobs().nearest_first(named, hosts).await)
+        let look = self.query(move |driver| {
+            let view = driver.core.view();
+            (replica_hosts(view, first.as_ref()), DepartureRisk::of_all(view))
+        });
+        let (hosts, risks) = look.await?;
+
+        let mut hosts = self.blobs().nearest_first(named, hosts).await;
+        hosts.sort_by_key(|host| risks.get(host));
+        Ok(hosts)
     }
 
     /// Sends the records of the tasks to `holders`, the other devices that have stored the blobs. The answer counts only the

@@ -12,6 +12,7 @@ use crate::attempts::long_runs::LongRuns;
 use crate::attempts::private_output::without_output;
 use crate::attempts::suspensions::{SuspensionLog, why_suspended};
 use crate::attempts::{attempt_settings, conversion};
+use crate::submit::blob_replicas::DepartureRisk;
 use crate::tasks::overdue;
 use crate::telemetry::log_fields::trace_id;
 use foldhash::HashMap;
@@ -530,7 +531,9 @@ fn result_destinations(view: SchedulerView<'_>, task: TaskId) -> ResultDestinati
         prefer.extend(state.submitted.map(|submitted| submitted.by));
         prefer.extend(state.lease.map(|lease| lease.by));
     }
-    prefer.extend(view.replica_set(task));
+    let mut replicas = Vec::from_iter(view.replica_set(task));
+    replicas.sort_by_cached_key(|device| DepartureRisk::of(view, *device));
+    prefer.extend(replicas);
 
     let guest = attempt_settings::guest_of(task, view);
     // Devices with a restricted role (guests) get only the results of their own tasks.

@@ -1,10 +1,10 @@
-//! Puts a task's record and its blobs on the same devices: the blobs go to the device that already has most of their
-//! bytes, and the record follows (rules 14b, 31a).
+//! Puts a task's record and its blobs on the same devices: the blobs go to a device that is likely to stay, among those
+//! to the one that already has most of their bytes, and the record follows (rules 14b, 31a).
 
 use crate::event_loop::state::Driver;
 use crate::handle::DriverHandle;
-use rc_scheduler::{DeviceId, Liveness, SchedulerView, TaskId, TaskSpec};
-use std::collections::BTreeSet;
+use rc_scheduler::{DeviceId, Liveness, SchedulerView, TaskId, TaskSpec, TimeSpan};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -14,8 +14,36 @@ const STORE_TIME_MAX: Duration = Duration::from_secs(2);
 const PAUSE_FIRST: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 
-/// The other devices that are online and store replicas. If a task is given, the devices likely to run it come
-/// first, because they need its blobs anyway.
+/// A device that has come back within this time may soon be gone again.
+const SETTLED_AFTER: TimeSpan = TimeSpan::from_secs(600);
+
+/// The signs that a device may go offline, the gravest first. Devices with a smaller value get replicas of files first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DepartureRisk {
+    is_off_mains: bool,
+    has_battery: bool,
+    was_just_offline: bool,
+}
+
+impl DepartureRisk {
+    /// The risk of another device.
+    pub fn of(view: SchedulerView<'_>, device: DeviceId) -> Self {
+        let capacity = view.device(device).map(|record| &record.capacity);
+        Self {
+            is_off_mains: !capacity.is_some_and(|capacity| capacity.mains),
+            has_battery: capacity.is_some_and(|capacity| capacity.battery_ppm.is_some()),
+            was_just_offline: view.has_returned_within(device, SETTLED_AFTER),
+        }
+    }
+
+    /// The risks of all other devices.
+    pub fn of_all(view: SchedulerView<'_>) -> BTreeMap<DeviceId, Self> {
+        view.peers().map(|peer| (peer.device, Self::of(view, peer.device))).collect()
+    }
+}
+
+/// The other devices that are online and store replicas, by their [`DepartureRisk`]. If a task is given, the devices likely
+/// to run it come first among equals, because they need its blobs anyway.
 pub fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) -> Vec<DeviceId> {
     let mut hosts: BTreeSet<_> = view.members().replica_hosts().collect();
     let mut online = Vec::new();
@@ -31,6 +59,7 @@ pub fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) -> Vec<De
         let rows = view.plan(spec).rows;
         online.sort_by_cached_key(|device| rows.iter().position(|row| row.device == *device).unwrap_or(usize::MAX));
     }
+    online.sort_by_cached_key(|device| DepartureRisk::of(view, *device));
     online
 }
 

@@ -7,7 +7,7 @@ use crate::handle::NodeHandle;
 use crate::services::driver::immovable_replicas;
 use futures_util::stream::{self, StreamExt};
 use rc_node_driver::event_loop::state::Driver;
-use rc_node_driver::submit::blob_replicas::{departed, replica_hosts};
+use rc_node_driver::submit::blob_replicas::{DepartureRisk, departed, replica_hosts};
 use rc_node_driver::tasks::task_blobs::unnamed_inputs;
 use rc_node_model::reports::{DriverError, LeaveProgress};
 use rc_node_store::blobs::BlobHandover;
@@ -59,10 +59,13 @@ impl NodeHandle {
     async fn hand_over_blobs(&self) -> Result<usize, DriverError> {
         let look = self.query(|driver| {
             let view = driver.core.view();
-            (replica_hosts(view, None), unnamed_inputs(view), departed(view))
+            (replica_hosts(view, None), DepartureRisk::of_all(view), unnamed_inputs(view), departed(view))
         });
-        let (hosts, unnamed, gone) = look.await?;
-        let handovers = self.blobs().handovers(&hosts, unnamed).await;
+        let (hosts, risks, unnamed, gone) = look.await?;
+        let mut handovers = self.blobs().handovers(&hosts, unnamed).await;
+        for handover in &mut handovers {
+            handover.candidates.sort_by_key(|host| risks.get(host));
+        }
         let deadline = Instant::now() + BLOBS_TIME_MAX;
 
         let hand_over = |handover: BlobHandover| async move {
