@@ -40,6 +40,8 @@ pub(crate) struct PeerSessions {
     returned: Option<MonoTime>,
     /// How this device has been away since a peer last answered its questions.
     absence: OwnAbsence,
+    /// When it had last heard a peer before it found itself alone.
+    last_contact: MonoTime,
     by_id: BTreeMap<DeviceId, PeerSession>,
     terms: KnownTerms,
     sync: SyncRound,
@@ -59,6 +61,7 @@ impl PeerSessions {
             departures: BTreeMap::new(),
             returned: None,
             absence: OwnAbsence::Stopped,
+            last_contact: MonoTime(0),
             by_id: BTreeMap::new(),
             terms: KnownTerms::default(),
             sync: SyncRound::default(),

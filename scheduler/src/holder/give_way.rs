@@ -46,7 +46,7 @@ impl Rival<'_> {
 }
 
 /// The work that a device does in this time, in a unit that is the same for all devices.
-fn work(time: TimeSpan, on: &Capacity) -> u64 {
+pub(super) fn work(time: TimeSpan, on: &Capacity) -> u64 {
     time.as_ms().saturating_mul(on.speed_permille.unwrap_or(1_000).into())
 }
 

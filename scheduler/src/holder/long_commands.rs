@@ -140,7 +140,7 @@ impl Scheduler {
         Some(AttemptNote {
             cause: self.holder.suspension_cause(task),
             epoch: run.epoch,
-            since_wall_ms: suspension.map_or(0, |it| it.since_wall_ms),
+            since_wall_ms: suspension.map(|it| it.since_wall_ms).or(run.started_wall_ms).unwrap_or(0),
             suspended_for: run.suspended_for,
             // The run time is listed only when others need it, or the record would change all the time.
             ran: if suspension.is_some() || self.is_in_race(task) { ran } else { TimeSpan::ZERO },

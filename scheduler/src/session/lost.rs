@@ -24,6 +24,11 @@ impl PeerSessions {
         self.absence
     }
 
+    /// When this device was last heard, if it has worked on alone since, and is only now meeting the others again.
+    pub(crate) fn alone_since(&self) -> Option<MonoTime> {
+        (self.absence == OwnAbsence::Alone).then_some(self.last_contact)
+    }
+
     /// Notes that this device was away.
     pub(crate) fn note_absence(&mut self, absence: OwnAbsence) {
         self.absence = self.absence.max(absence);

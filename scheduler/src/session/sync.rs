@@ -266,6 +266,9 @@ impl PeerSessions {
         let vetoed = core::mem::take(&mut self.sync.vetoed);
         // A device that was alone asks again before it acts beside others, but does not make the others start over.
         let alone = self.sync.answered == 0 && self.members.present().any(|device| device != self.me);
+        if alone && !self.sync.alone && self.absence == OwnAbsence::None {
+            self.last_contact = self.by_id.values().map(|peer| peer.heard).max().unwrap_or(now);
+        }
         self.sync.alone = alone;
         if !alone {
             self.absence = OwnAbsence::None;

@@ -43,7 +43,8 @@ pub struct AttemptNote {
     pub cause: Option<SuspensionCause>,
     /// Its lease.
     pub epoch: Epoch,
-    /// The start of this suspension by the holder's clock, milliseconds since 1970; 0 while it runs.
+    /// The start of this suspension by the holder's clock, milliseconds since 1970. While it runs, the start of the command;
+    /// 0 from a holder before 0.7.0.
     pub since_wall_ms: u64,
     /// The length of its earlier suspensions.
     pub suspended_for: TimeSpan,
@@ -59,6 +60,15 @@ pub struct AttemptNote {
 }
 
 impl AttemptNote {
+    /// The run time of the command at this time; `None` if the note does not tell, or its holder's clock is ahead.
+    pub(crate) fn run_time(&self, wall_ms: u64) -> Option<TimeSpan> {
+        if self.cause.is_some() {
+            return Some(self.ran);
+        }
+        let age_ms = wall_ms.checked_sub(self.since_wall_ms).filter(|_| self.since_wall_ms > 0)?;
+        age_ms.checked_sub(self.suspended_for.as_ms()).map(TimeSpan::from_ms)
+    }
+
     /// The note that a device has about a lease.
     #[must_use]
     pub fn of(has: &Capacity, task: TaskId, epoch: Epoch) -> Option<Self> {

@@ -125,6 +125,7 @@ pub(crate) fn suspensions(world: &mut SimWorld) {
 pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
     require!(world, a_command_gives_way_only_for_a_reason, device, task, epoch, why);
     require!(world, a_short_silence_costs_no_work, device, task, epoch, why);
+    require!(world, an_older_attempt_wins_only_with_more_work, device, task, epoch, why);
     require!(world, a_device_that_was_away_overrules_nothing, device, task, why);
     the_result_is_what_a_fenced_resource_keeps::stopped(world, device, task, epoch, why);
 }

@@ -6,6 +6,7 @@ mod crashes;
 mod data;
 mod faults;
 mod flows;
+mod gaps;
 mod jobs;
 mod large;
 mod list;

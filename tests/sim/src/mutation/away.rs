@@ -24,6 +24,14 @@ mutations! {
         "holder/keep.rs": "is_rival_over && rival.by" => "!MUTANT && is_rival_over && rival.by";
     }
 
+    "the attempt that is ahead stops after a gap" breaks "27h" in Scene("a-gap-near-the-end") => {
+        "holder/keep.rs": "|| self.is_ahead_of(" => "|| !MUTANT && self.is_ahead_of(";
+    }
+
+    "the attempt that is behind wins after a gap" breaks "27h" in Scene("a-gap-near-the-start") => {
+        "holder/keep.rs": "work(ran, capacity) < own_work" => "MUTANT || work(ran, capacity) < own_work";
+    }
+
     "a returning device takes a healthy replica away" breaks "27c" in Scene("away-with-a-service") => {
         "holder/keep.rs": "is_rival_over || (was_alone" => "is_rival_over || !MUTANT && (was_alone";
     }

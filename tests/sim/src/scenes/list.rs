@@ -1,8 +1,8 @@
 //! Names and describes every scene.
 
 use super::{
-    Scene, away, commands, crashes, data, faults, flows, jobs, large, loans, long, losses, order, owners, rests, room,
-    rough, schedules, services, slow, speed, stragglers, year,
+    Scene, away, commands, crashes, data, faults, flows, gaps, jobs, large, loans, long, losses, order, owners, rests,
+    room, rough, schedules, services, slow, speed, stragglers, year,
 };
 use crate::class::FaultClass;
 
@@ -449,6 +449,8 @@ pub const ALL: &[Scene] = &[
         draw: |seed| year::days(seed, 30),
     },
     Scene { name: "a-year", about: "as a-month, and devices are replaced", draw: |seed| year::days(seed, 365) },
+    Scene { name: "a-gap-near-the-end", about: "a phone loses its Wi-Fi, and is ahead", draw: gaps::near_the_end },
+    Scene { name: "a-gap-near-the-start", about: "a phone loses its Wi-Fi, and is behind", draw: gaps::near_the_start },
     Scene { name: "a-long-rest", about: "a phone rests for longer than the timeout", draw: rests::a_long_rest },
     Scene { name: "hung-up-in-a-rest", about: "commands fail after each rest", draw: rests::lost_connections },
     Scene { name: "hung-up-in-sleep", about: "commands fail after isolation", draw: rests::lost_connections_in_sleep },

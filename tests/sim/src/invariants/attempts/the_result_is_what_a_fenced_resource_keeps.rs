@@ -1,8 +1,9 @@
-//! Every attempt with side effects writes to a resource as soon as it runs, with the manual's recipe: the write counts
+//! Every attempt with side effects, except a command without a grant, writes to a resource as soon as it runs, with the manual's recipe: the write counts
 //! unless one with a higher token was there before. In the end, the result of a completed task is that of the attempt
 //! whose write the resource has kept. Only after a split may this be an attempt that failed or was lost.
 
 use crate::invariants::CheckResult;
+use crate::invariants::an_older_attempt_wins_only_with_more_work::is_unfenced;
 use crate::oracle::FencedWrite;
 use crate::world::SimWorld;
 use rc_scheduler::{Epoch, Fact, FactRecord, LeaseEnd, StopReason, TaskId, TaskVerdict};
@@ -18,6 +19,10 @@ fn token(world: &SimWorld, task: TaskId, epoch: Epoch) -> Epoch {
 
 /// The attempt under a lease writes.
 pub fn write(world: &mut SimWorld, task: TaskId, epoch: Epoch) {
+    if world.names.script(task).is_some_and(|script| is_unfenced(&world.scripts[script].spec)) {
+        return;
+    }
+
     let token = token(world, task, epoch);
     if world.oracle.resource.get(&task).is_none_or(|kept| kept.token <= token) {
         world.oracle.resource.insert(task, FencedWrite { token, was_overruled: false });

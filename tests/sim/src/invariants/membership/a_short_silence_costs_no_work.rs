@@ -1,9 +1,11 @@
 //! An attempt gives way to one on another device only if it was leased there after a silence of some seconds. An attempt
-//! that took the task over does not give way to the older one, which its device has continued meanwhile.
+//! that took the task over does not give way to the older one, which its device has continued meanwhile, unless it is
+//! a command without a grant.
 
 use crate::class::FaultClass;
 use crate::clock::{SECOND, TrueMicros};
 use crate::invariants::CheckResult;
+use crate::invariants::an_older_attempt_wins_only_with_more_work::is_unfenced;
 use crate::world::SimWorld;
 use rc_scheduler::{Epoch, StopReason, TaskId};
 
@@ -22,6 +24,9 @@ pub fn check(world: &SimWorld, device: usize, task: TaskId, epoch: Epoch, why: S
     let Some(lease) = state.lease.filter(|_| state.settled.is_none() && !is_keyed) else { return Ok(()) };
     let Some(next) = world.oracle.leases.get(&(task, lease.epoch)) else { return Ok(()) };
     let continues = world.oracle.began.contains_key(&(task, lease.epoch));
+    if continues && world.attempt(device, task, epoch).is_some_and(|attempt| is_unfenced(attempt.spec)) {
+        return Ok(());
+    }
     // A copy has taken nothing over: it is a part of the attempt that continues.
     if continues && world.oracle.copies.contains_key(&(task, epoch)) || !continues && next.silent.0 & (1 << device) != 0
     {
