@@ -4,6 +4,7 @@
 mod figures;
 mod household;
 mod phone;
+mod terminal;
 
 pub use figures::{LossCause, WeekFigures};
 
@@ -24,12 +25,27 @@ pub enum CommandRules {
     Stop,
 }
 
+/// The accidents of a household.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HouseholdMishaps {
+    /// There are none.
+    None,
+    /// Terminals close, and phones lose their Wi-Fi.
+    Usual,
+}
+
 /// Runs so many days from a Monday on, and up to three more until every task has ended. Adds the results to `figures`.
 ///
 /// # Errors
 /// A promise of the protocol was broken.
-pub fn measure(seed: u64, days: u64, rules: CommandRules, figures: &mut WeekFigures) -> Result<(), String> {
-    let mut household = Household::new(seed, days, rules);
+pub fn measure(
+    seed: u64,
+    days: u64,
+    rules: CommandRules,
+    mishaps: HouseholdMishaps,
+    figures: &mut WeekFigures,
+) -> Result<(), String> {
+    let mut household = Household::new(seed, days, rules, mishaps);
     household.run();
     if let Some(failure) = &household.world.failure {
         return Err(format!("week {seed}, {rules:?}: {}: {}", failure.invariant, failure.text));
@@ -47,8 +63,8 @@ pub fn print(weeks: u64) -> Result<bool, String> {
     let mut with = WeekFigures::default();
     let mut without = WeekFigures::default();
     for seed in 0..weeks {
-        measure(seed, 7, CommandRules::Suspend, &mut with)?;
-        measure(seed, 7, CommandRules::Stop, &mut without)?;
+        measure(seed, 7, CommandRules::Suspend, HouseholdMishaps::Usual, &mut with)?;
+        measure(seed, 7, CommandRules::Stop, HouseholdMishaps::Usual, &mut without)?;
     }
 
     let row = |name: &str, cell: &dyn Fn(&WeekFigures) -> String| {

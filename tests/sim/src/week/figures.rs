@@ -7,10 +7,15 @@ use crate::oracle::ObservedWork;
 use crate::world::SimWorld;
 use rc_scheduler::{Epoch, Status, StopReason, TaskId};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Why the work of an attempt was thrown away. The first cause that applies counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LossCause {
+    /// The command was not done 12 hours after its terminal had closed.
+    Terminal,
+    /// A phone lost its Wi-Fi, so that the task ran twice.
+    Gap,
     /// The laptop slept or left with the attempt, or ran the task a second time while it was away.
     Laptop,
     /// The attempt lost against its copy, or its original.
@@ -23,10 +28,12 @@ pub enum LossCause {
 
 impl LossCause {
     /// All causes.
-    pub const ALL: [Self; 4] = [Self::Laptop, Self::Race, Self::Rest, Self::Other];
+    pub const ALL: [Self; 6] = [Self::Terminal, Self::Gap, Self::Laptop, Self::Race, Self::Rest, Self::Other];
 
     pub(super) const fn description(self) -> &'static str {
         match self {
+            Self::Terminal => "the terminal was closed",
+            Self::Gap => "a phone lost its Wi-Fi",
             Self::Laptop => "the laptop slept or was away",
             Self::Race => "the slower of a command and its copy",
             Self::Rest => "stopped for heat or hours",
@@ -68,7 +75,7 @@ impl WeekFigures {
         let world = &household.world;
         for job in &household.jobs {
             self.jobs += 1;
-            self.completed_jobs += usize::from(job.clone().all(|script| has_completed(world, script)));
+            self.completed_jobs += usize::from(job.clone().all(|script| has_completed(household, script)));
         }
 
         for (&(task, epoch), attempt) in &world.oracle.work {
@@ -88,9 +95,18 @@ impl WeekFigures {
     }
 }
 
-fn has_completed(world: &SimWorld, script: usize) -> bool {
-    let end = world.tasks.get(&script).and_then(|task| world.oracle.told.get(&(*task, 0))?.last());
-    end.is_some_and(|end| end.status == Status::Completed)
+fn has_completed(household: &Household, script: usize) -> bool {
+    let world = &household.world;
+    let Some(task) = world.tasks.get(&script).copied() else { return false };
+    // No client waits for the second round of a task.
+    if household.was_cancelled(task) {
+        return has_run_to_its_end(world, task);
+    }
+    world.oracle.told.get(&(task, 0)).and_then(|ends| ends.last()).is_some_and(|end| end.status == Status::Completed)
+}
+
+pub(super) fn has_run_to_its_end(world: &SimWorld, task: TaskId) -> bool {
+    attempts_of(world, task).any(|(_, attempt)| attempt.stopped.is_none())
 }
 
 fn attempts_of(world: &SimWorld, task: TaskId) -> impl Iterator<Item = (Epoch, &ObservedWork)> {
@@ -109,8 +125,18 @@ fn cause_of_loss(household: &Household, task: TaskId, epoch: Epoch, attempt: &Ob
             && (other.ended >= attempt.ended || other.stopped.is_none())
     });
 
-    // Only the laptop is ever out of reach, so nothing else leads to a second lease beside an open one.
-    if attempt.device == LAPTOP && has_departed || !was_given_back && !has_raced {
+    let had_gap = |run: &ObservedWork| {
+        let is_during = |gap: &Range<u64>| gap.start * SECOND < run.ended && run.started < gap.end * SECOND;
+        household.gaps.iter().any(|(phone, gap)| *phone == run.device && is_during(gap))
+    };
+    // Only a device that is out of reach leads to a second lease beside an open one.
+    let was_replaced = !was_given_back && !has_raced;
+
+    if attempt.stopped == Some(StopReason::Cancelled) && household.was_cancelled(task) {
+        LossCause::Terminal
+    } else if was_replaced && attempts_of(world, task).any(|(_, run)| had_gap(run)) {
+        LossCause::Gap
+    } else if attempt.device == LAPTOP && has_departed || was_replaced {
         LossCause::Laptop
     } else if has_raced {
         LossCause::Race

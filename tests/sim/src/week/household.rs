@@ -1,14 +1,16 @@
 //! Draws and runs the days of a household: a commuting laptop, a NAS, three phones, and the tasks of two people. One
 //! person uses the laptop, the other the NAS. Times are in seconds since Monday, 0:00.
 
+use super::figures::has_run_to_its_end;
 use super::phone::{READING_EVERY, WarmingPhone};
-use super::{CommandRules, DAY, HOUR, MINUTE};
+use super::terminal::ClosingTerminal;
+use super::{CommandRules, DAY, HOUR, HouseholdMishaps, MINUTE};
 use crate::class::FaultClass;
 use crate::clock::SECOND;
 use crate::scenes::CommandScene;
 use crate::trace::TraceDetail;
 use crate::world::SimWorld;
-use rc_scheduler::{SchedulerConfig, TimeSpan};
+use rc_scheduler::{SchedulerConfig, TaskId, TimeSpan};
 use std::ops::Range;
 
 pub(super) const LAPTOP: usize = 0;
@@ -20,6 +22,10 @@ const SPEEDS_PERMILLE: [u32; 5] = [2_000, 1_000, 800, 600, 500];
 const JOBS_PER_WEEK: u64 = 10;
 const SMALL_TASKS_PER_DAY: u64 = 20;
 const SMALL_TASKS_PER_JOB: u64 = 5;
+/// Gaps in the Wi-Fi of each phone.
+const GAPS_PER_DAY: u64 = 2;
+/// One job in so many loses its terminal.
+const JOBS_PER_CLOSED_TERMINAL: usize = 3;
 /// Days without new tasks, in which the last jobs may end.
 const EXTRA_DAYS: u64 = 3;
 /// Heartbeats and the limits for silence are so many times as long as on real devices. A week would otherwise consist
@@ -35,12 +41,15 @@ pub(super) struct Household {
     pub(super) small_tasks: Range<usize>,
     /// The times at which the laptop falls asleep or leaves.
     pub(super) departures: Vec<u64>,
+    /// The phones that lose their Wi-Fi, each with the time of the gap.
+    pub(super) gaps: Vec<(usize, Range<u64>)>,
+    terminals: Vec<ClosingTerminal>,
     phones: [WarmingPhone; 3],
     days: u64,
 }
 
 impl Household {
-    pub(super) fn new(seed: u64, days: u64, rules: CommandRules) -> Self {
+    pub(super) fn new(seed: u64, days: u64, rules: CommandRules, mishaps: HouseholdMishaps) -> Self {
         let mut scene = CommandScene::new(seed, FaultClass::SplitRestart, &SLOTS);
         scene.scenario.check_every = 4_096;
         for (device, speed) in scene.scenario.devices.iter_mut().zip(SPEEDS_PERMILLE) {
@@ -56,6 +65,11 @@ impl Household {
             script.spec.timeout = TimeSpan::from_secs(12 * HOUR);
         }
 
+        let (gaps, terminals) = match mishaps {
+            HouseholdMishaps::None => Default::default(),
+            HouseholdMishaps::Usual => (add_gaps(&mut scene, days), closing_terminals(&mut scene, &jobs)),
+        };
+
         let mut world = SimWorld::of(&scene.scenario, TraceDetail::Hash, None);
         world.wire = false;
         for device in &mut world.devices {
@@ -68,7 +82,7 @@ impl Household {
             WarmingPhone::new(3, 45.0).with_night_hours(),
             WarmingPhone::new(4, 42.0).with_night_hours(),
         ];
-        Self { small_tasks: first_small..world.scripts.len(), world, jobs, departures, phones, days }
+        Self { small_tasks: first_small..world.scripts.len(), world, jobs, departures, gaps, terminals, phones, days }
     }
 
     /// Runs until every task has ended, a promise is broken, or the extra days are over.
@@ -80,12 +94,49 @@ impl Household {
                 phone.apply_policy(world);
             }
 
+            for terminal in &mut self.terminals {
+                terminal.advance(world);
+            }
+
             let first_rounds = || world.oracle.told.keys().filter(|(_, round)| *round == 0);
-            if world.attempts().next().is_none() && first_rounds().count() == world.scripts.len() {
+            let mut cancelled = self.terminals.iter().flat_map(|terminal| &terminal.cancelled);
+            if world.attempts().next().is_none()
+                && first_rounds().count() == world.scripts.len()
+                && cancelled.all(|task| has_run_to_its_end(world, *task))
+            {
                 return;
             }
         }
     }
+
+    /// Whether a task was cancelled for a closed terminal.
+    pub(super) fn was_cancelled(&self, task: TaskId) -> bool {
+        self.terminals.iter().any(|terminal| terminal.cancelled.contains(&task))
+    }
+}
+
+/// Cuts each phone off for 1.5 to 5 minutes, at random times.
+fn add_gaps(scene: &mut CommandScene, days: u64) -> Vec<(usize, Range<u64>)> {
+    let part = DAY / GAPS_PER_DAY;
+    let mut gaps = Vec::new();
+    for phone in NAS + 1..SLOTS.len() {
+        for number in 0..days * GAPS_PER_DAY {
+            let start = number * part + scene.rng.between(MINUTE, part - 10 * MINUTE);
+            let gap = start..start + scene.rng.between(90, 5 * MINUTE);
+            scene.cut_off(phone, gap.clone());
+            gaps.push((phone, gap));
+        }
+    }
+    gaps
+}
+
+/// Closes some terminals within an hour of their job's start. The user resumes the job 10 minutes to 16 hours later.
+fn closing_terminals(scene: &mut CommandScene, jobs: &[Range<usize>]) -> Vec<ClosingTerminal> {
+    let close = |job: &Range<usize>| {
+        let start = scene.scenario.scripts[&job.start].at / SECOND + scene.rng.between(2 * MINUTE, HOUR);
+        ClosingTerminal::new(job.clone(), start..start + scene.rng.between(10 * MINUTE, 16 * HOUR), NAS)
+    };
+    jobs.iter().step_by(JOBS_PER_CLOSED_TERMINAL).map(close).collect()
 }
 
 fn stretch_heartbeats(config: &mut SchedulerConfig) {
