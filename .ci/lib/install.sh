@@ -36,6 +36,14 @@ from_pypi() {
     for need; do ln -sf "$cache/pypi/bin/${need%%=*}" "$RC_CI_TMP/bin"; done
 }
 
+# The tests start Avahi in their own namespaces. Its package would also start it on the machine's interfaces.
+install_avahi() {
+    if [ $EUID -eq 0 ] && [ ! -x /usr/sbin/avahi-daemon ] && command -v systemctl >/dev/null; then
+        systemctl mask avahi-daemon.service avahi-daemon.socket || return
+    fi
+    from_debian avahi-daemon
+}
+
 install_tools() {
     local needs=(
         gcc /usr/include/stdio.h:libc6-dev python3 pip3:python3-pip pgrep:procps
@@ -65,6 +73,7 @@ install_tools() {
     )
     command -v npx >/dev/null || needs+=(npx:npm)
     from_debian "${needs[@]}"
+    install_avahi
     # Only the machine's owner knows where micromamba comes from. Its installer puts it into this directory.
     command -v micromamba >/dev/null || [ ! -x ~/.local/bin/micromamba ] || cp ~/.local/bin/micromamba "$RC_CI_TMP/bin"
     from_conda uv '>=0.12'

@@ -20,7 +20,7 @@ use crate::config::NetworkLimits;
 use crate::link::SendQueue;
 use crate::paths::LocalPaths;
 use crate::{
-    discovery::{MulticastStatus, addresses},
+    discovery::{MulticastState, MulticastStatus, addresses},
     error::{CommandError, GossipError, OpenStreamError, SendError},
     exchange,
     membership::{JoinRequests, LocalMembership},
@@ -48,7 +48,7 @@ pub(crate) struct NetworkShared {
     links: RwLock<BTreeMap<PeerId, LinkHandle>>,
     pub(crate) counters: NetworkCounters,
     pub(crate) paths: Arc<LocalPaths>,
-    pub(crate) multicast: RwLock<MulticastStatus>,
+    pub(crate) multicast: RwLock<MulticastState>,
     /// The addresses of nodes that rejected this node. Any new link clears them.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
     /// The peers with which the membership proof failed, whichever side dialled. A link to a peer removes its entry.
@@ -61,7 +61,7 @@ pub(crate) struct NetworkShared {
 }
 
 impl NetworkShared {
-    pub(crate) fn new(limits: &NetworkLimits, multicast: MulticastStatus, paths: Arc<LocalPaths>) -> Self {
+    pub(crate) fn new(limits: &NetworkLimits, multicast: MulticastState, paths: Arc<LocalPaths>) -> Self {
         Self {
             paths,
             links: RwLock::default(),
@@ -373,7 +373,7 @@ impl NetworkClient {
     /// Whether multicast DNS works, and which peers it currently sees.
     #[must_use]
     pub fn multicast(&self) -> MulticastStatus {
-        unpoisoned(self.shared.multicast.read()).clone()
+        unpoisoned(self.shared.multicast.read()).status(std::time::Instant::now())
     }
 
     /// Addresses of nodes that rejected this one since it was last linked to a member: they belong to another cluster, or

@@ -13,8 +13,10 @@ use libp2p::{PeerId, kad::QueryId};
 pub(crate) mod addresses;
 mod heard;
 mod mdns_suppression;
+pub(crate) mod multicast;
 pub(crate) mod protocols;
 
+pub(crate) use heard::MulticastState;
 pub use heard::MulticastStatus;
 pub(crate) use mdns_suppression::MdnsSuppression;
 

@@ -31,8 +31,9 @@ use crate::membership::LocalMembership;
 use crate::{
     config::{NetworkConfig, NetworkLimits},
     discovery::{
-        LookupSchedule, MdnsSuppression,
+        LookupSchedule,
         addresses::{self, Loopback},
+        multicast::MulticastReport,
         protocols,
     },
     exchange, gossip,
@@ -50,6 +51,7 @@ mod dials;
 mod discovered;
 mod gossiping;
 mod links;
+mod multicast;
 mod paths;
 mod streams;
 
@@ -99,8 +101,7 @@ pub(crate) struct EventLoop {
     lookups: LookupSchedule,
     /// The last member that was linked since the last lookup.
     newest_link: Option<PeerId>,
-    /// `None` if the caller wants no multicast DNS.
-    mdns_suppression: Option<MdnsSuppression>,
+    multicast: multicast::MulticastControl,
     listeners: ListenerSet,
     gossip: gossip::HeldGossip,
     /// The caller's requests for exchange streams that have not opened yet.
@@ -122,6 +123,7 @@ enum LoopInput {
     Ended(LinkEnded),
     Activity(LinkActivity),
     Relay(relay::RelayQuery),
+    Multicast(MulticastReport),
     Members,
     Interfaces,
     EventSent,
@@ -177,7 +179,7 @@ impl EventLoop {
             dials: HashMap::new(),
             lookups: LookupSchedule::new(config.limits.lookup_interval),
             newest_link: None,
-            mdns_suppression: config.mdns.then(MdnsSuppression::default),
+            multicast: multicast::MulticastControl::new(me, config.mdns),
             listeners,
             gossip: gossip::HeldGossip::default(),
             openings: exchange::PendingOpens::default(),
@@ -211,7 +213,11 @@ impl EventLoop {
                 LoopInput::Activity(activity) => self.on_activity(&activity, now),
                 LoopInput::Relay(query) => self.on_relay_query(query, now),
                 LoopInput::Members => self.apply_membership_changes(now),
-                LoopInput::Interfaces => self.on_interfaces(now),
+                LoopInput::Multicast(report) => self.on_multicast_report(report, now),
+                LoopInput::Interfaces => {
+                    self.on_interfaces(now);
+                    self.multicast.review(now);
+                }
                 // `next` has already sent the event, and `run_due` handles the timers in the next round.
                 LoopInput::EventSent | LoopInput::Time => {}
                 LoopInput::Command(Some(NetworkCommand::Shutdown(done))) => {
@@ -238,6 +244,7 @@ impl EventLoop {
             relay_queries,
             members_changed,
             interfaces_changed,
+            multicast,
             ..
         } = self;
         let timer = async {
@@ -253,6 +260,7 @@ impl EventLoop {
             Some(activity) = activity.recv() => LoopInput::Activity(activity),
             command = commands.recv() => LoopInput::Command(command),
             Some(query) = relay_queries.recv() => LoopInput::Relay(query),
+            Some(report) = multicast.tasks.reports.recv() => LoopInput::Multicast(report),
             Ok(()) = members_changed.changed() => LoopInput::Members,
             Ok(()) = interfaces_changed.changed() => LoopInput::Interfaces,
             slot = inbox.reserve_slot(), if !events.is_empty() => match (slot, events.pop_front()) {
@@ -276,7 +284,7 @@ impl EventLoop {
         self.maintain_paths(now);
         self.look_up(now);
         protocols::end_bootstrap(&mut self.swarm.behaviour_mut().kademlia);
-        self.switch_mdns();
+        self.switch_mdns(now);
         self.publish(now);
     }
 
@@ -288,6 +296,7 @@ impl EventLoop {
             self.gossip.deadline(),
             self.renewals.deadline(),
             self.paths.deadline(),
+            self.multicast.deadline(),
         ];
         dials.into_iter().chain(others).flatten().min()
     }

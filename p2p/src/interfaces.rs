@@ -45,11 +45,13 @@ impl InterfaceKind {
     fn detect(name: &str, is_point_to_point: bool) -> Self {
         let dir = Path::new("/sys/class/net").join(name);
         let is_named = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        // Only a port of a bridge has `brport`.
+        let is_virtual_port = dir.join("brport").exists() && !dir.join("device").exists();
         if let Ok(ports) = dir.join("brif").read_dir() {
             // Only a bridge has `brif`, the list of its ports. It leads out of this host if a port is a physical device.
             let has_hardware = ports.flatten().any(|port| dir.with_file_name(port.file_name()).join("device").exists());
             if has_hardware { Self::Wired } else { Self::Container }
-        } else if is_named(&CONTAINER_NAMES) {
+        } else if is_named(&CONTAINER_NAMES) || is_virtual_port {
             Self::Container
         } else if is_point_to_point || is_named(&TUNNEL_NAMES) {
             Self::Tunnel
@@ -95,6 +97,11 @@ impl LocalAddress {
             kind,
             is_running: interface.is_oper_up(),
         }
+    }
+
+    /// Whether the address belongs to a working cable or Wi-Fi.
+    pub(crate) fn is_in_lan(&self) -> bool {
+        self.is_running && self.kind >= InterfaceKind::Wireless && !self.ip.is_loopback()
     }
 
     /// Whether the other address is in the subnet of this one.
@@ -179,9 +186,7 @@ pub fn lan_addresses() -> Vec<Ipv4Addr> {
     let mut lan = Vec::new();
     for own in list(&[]) {
         if let IpAddr::V4(ip) = own.ip
-            && own.is_running
-            && own.kind >= InterfaceKind::Wireless
-            && !ip.is_loopback()
+            && own.is_in_lan()
         {
             lan.push(ip);
         }

@@ -2,6 +2,7 @@
 //! does not use the cluster's network.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
     time::{Duration, Instant},
@@ -9,23 +10,23 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use libp2p::{
-    Multiaddr, PeerId, Swarm, Transport as _,
+    Multiaddr, PeerId,
     core::{
         UpgradeInfo,
-        transport::dummy::DummyTransport,
         upgrade::{OutboundConnectionUpgrade, Version},
     },
     identity::Keypair,
-    mdns, noise,
-    swarm::{self, NetworkBehaviour, SwarmEvent},
-    tcp,
+    noise, tcp,
 };
 use tokio::time::timeout;
 
-use crate::config::NetworkLimits;
 use crate::paths::LocalPaths;
 use crate::{
-    discovery::{self, addresses::Loopback},
+    discovery::{
+        addresses::{self, Loopback},
+        multicast::{Announcement, MulticastPlan, MulticastReport, MulticastTasks},
+    },
+    interfaces,
     membership::{JoinCredentials, words},
 };
 
@@ -36,7 +37,7 @@ const ASK_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// Multicast DNS is assumed to have found all devices after this time.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
-/// How often the search checks whether it can give up.
+/// How often the search reads the interfaces, and checks whether it can give up.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How to look for the device that has invited this one.
@@ -80,13 +81,6 @@ pub struct AskedDevices {
     pub unreached: BTreeSet<Multiaddr>,
 }
 
-/// Finds devices, and does nothing else.
-#[derive(NetworkBehaviour)]
-struct DiscoveryBehaviour {
-    ipv4: discovery::protocols::MdnsBehaviour,
-    ipv6: discovery::protocols::MdnsBehaviour,
-}
-
 /// A device that may have invited this one. Its id is known only if multicast DNS found it. All addresses that the user
 /// has given are filed under `None`, although each may be another device.
 type InviterCandidate = Option<PeerId>;
@@ -116,18 +110,17 @@ impl SearchQueue {
         }
     }
 
-    /// Adds the devices that multicast DNS has found. If the inviter is known, all other devices are ignored.
-    fn add_discovered(&mut self, event: SwarmEvent<DiscoveryBehaviourEvent>, inviter: Option<PeerId>) {
-        let SwarmEvent::Behaviour(event) = event else { return };
-        let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
-        let mdns::Event::Discovered(discovered) = event else { return };
+    /// Adds a device that multicast DNS has found. If the inviter is known, all other devices are ignored.
+    fn add_discovered(&mut self, report: MulticastReport, inviter: Option<PeerId>) {
+        let (MulticastReport::Answer(announcement, _) | MulticastReport::Services(announcement)) = report;
+        let Announcement { peer, addresses: mut announced } = announcement;
+        if inviter.is_some_and(|inviter| inviter != peer) {
+            return;
+        }
 
-        for (peer, address) in discovered {
-            if inviter.is_none_or(|inviter| inviter == peer)
-                && let Some(address) = discovery::addresses::usable(&address, Loopback::Allow)
-            {
-                self.add(Some(peer), address);
-            }
+        announced.sort_by_key(|address| Reverse(addresses::preference(address)));
+        for address in announced.iter().filter_map(|address| addresses::usable(address, Loopback::Reject)) {
+            self.add(Some(peer), address);
         }
     }
 
@@ -160,9 +153,8 @@ pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchErro
 pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> Result<JoinCredentials, SearchError> {
     let me = search.keypair.public().to_peer_id();
     let noise = noise::Config::new(&search.keypair)?;
-    let mdns = discovery::protocols::mdns(me, search.mdns, &NetworkLimits::default());
-    let behaviour = DiscoveryBehaviour { ipv4: mdns.ipv4, ipv6: mdns.ipv6 };
-    let mut swarm = Swarm::new(DummyTransport::new().boxed(), behaviour, me, swarm::Config::with_tokio_executor());
+    let mut multicast = MulticastTasks::new(me);
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
 
     let mut queue = SearchQueue::default();
     for address in &search.peers {
@@ -196,7 +188,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
         }
 
         tokio::select! {
-            event = swarm.select_next_some() => queue.add_discovered(event, search.inviter),
+            Some(report) = multicast.reports.recv() => queue.add_discovered(report, search.inviter),
             Some((attempt, answer)) = attempts.next() => match answer {
                 Ok(Ok(Some(credentials))) => return Ok(credentials),
                 // The device has no invitation with these words, or has refused this device.
@@ -210,7 +202,9 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
                 }
                 Err(_timed_out) => queue.failed(&attempt.device),
             },
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            _ = checks.tick(), if search.mdns => {
+                multicast.apply(MulticastPlan::for_search(&interfaces::list(&[])));
+            }
             () = &mut deadline => break,
         }
     }

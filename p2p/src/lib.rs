@@ -65,7 +65,7 @@ pub use client::NetworkClient;
 pub use config::{NetworkConfig, NetworkLimits};
 #[doc(hidden)]
 pub use deprecated::*;
-pub use discovery::MulticastStatus;
+pub use discovery::{MulticastStatus, multicast::is_mdns_port_taken};
 pub use error::{CommandError, GossipError, OpenStreamError, SendError, StartError};
 pub use event::{NetworkEvent, RejectReason};
 pub use exchange::IncomingStreams;

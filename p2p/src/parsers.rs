@@ -20,11 +20,16 @@ pub const ALL: &[(&str, NetworkFuzzTarget)] = &[
     ("invitation", fuzz::invitation),
     ("statements", fuzz::signed_statements),
     ("typed_words", fuzz::typed_words),
-    ("name_answer", crate::paths::names::fuzz),
+    ("name_answer", multicast_dns),
     ("android_resolver", crate::paths::resolver::fuzz),
     ("relay", crate::relay::wire::fuzz),
     ("ticket", ticket),
 ];
+
+fn multicast_dns(packet: &[u8]) {
+    crate::paths::names::fuzz(packet);
+    crate::discovery::multicast::packets::fuzz(packet);
+}
 
 fn ticket(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);

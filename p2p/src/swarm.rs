@@ -23,7 +23,7 @@ use crate::listeners::ListenerSet;
 use crate::reachability::outcome::is_taken;
 use crate::{
     client::{NetworkClient, NetworkShared},
-    discovery::{MulticastStatus, addresses, protocols},
+    discovery::{MulticastState, addresses, protocols},
     exchange, gossip,
     inbox::{EventReceiver, EventSender},
     link,
@@ -64,7 +64,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let (relay_transport, arrivals) = relay::transport::RelayTransport::new(queries.clone());
     let relays = relay::server::RelayServer::new(me, queries, arrivals);
     let paths = Arc::new(LocalPaths::default());
-    let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
+    let mut swarm = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
 
     for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {
         tracing::warn!(%address, "this --peer address has no effect: only a host with a TCP port can be dialled");
@@ -74,13 +74,8 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     }
 
     let now = Instant::now();
-    let (listeners, mut first_events) = listen(&mut swarm, &config.listen, now)?;
-    let multicast = MulticastStatus {
-        is_on: config.mdns,
-        problem: mdns_problem.as_ref().map(ToString::to_string),
-        ..MulticastStatus::default()
-    };
-    first_events.extend(mdns_problem.map(|error| NetworkEvent::NoMdns { reason: error.to_string() }));
+    let (listeners, first_events) = listen(&mut swarm, &config.listen, now)?;
+    let multicast = MulticastState { is_on: config.mdns, ..MulticastState::default() };
 
     let bytes_max = limits.inbox_bytes_max.max(limits.frame_bytes_max);
     let (inbox, events) = EventSender::new(limits.inbox_events_max, bytes_max);
@@ -107,26 +102,25 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     Ok((client, events))
 }
 
-/// Builds the swarm, not yet listening, and returns the reason if mDNS does not work.
+/// Builds the swarm, not yet listening.
 fn build(
     config: &NetworkConfig,
     membership: &Arc<LocalMembership>,
     relays: relay::transport::RelayTransport,
     paths: Arc<LocalPaths>,
-) -> Result<(Swarm<NodeBehaviour>, Option<io::Error>), StartError> {
+) -> Result<Swarm<NodeBehaviour>, StartError> {
     let transport = transport::build(&config.keypair, Arc::clone(membership), &config.limits, relays, paths)?;
-    let (behaviour, mdns_problem) = behaviour(config)?;
+    let behaviour = behaviour(config)?;
     let swarm_config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
-    Ok((Swarm::new(transport, behaviour, config.keypair.public().to_peer_id(), swarm_config), mdns_problem))
+    Ok(Swarm::new(transport, behaviour, config.keypair.public().to_peer_id(), swarm_config))
 }
 
-fn behaviour(config: &NetworkConfig) -> Result<(NodeBehaviour, Option<io::Error>), StartError> {
+fn behaviour(config: &NetworkConfig) -> Result<NodeBehaviour, StartError> {
     let limits = &config.limits;
     let me = config.keypair.public().to_peer_id();
     let prefix = membership::protocol_prefix(&config.secret);
-    let mdns = protocols::mdns(me, config.mdns, limits);
 
-    let behaviour = NodeBehaviour {
+    Ok(NodeBehaviour {
         limits: connection_limits::Behaviour::new(connection_limits(limits)),
         links: link::streams::StreamBehaviour::new(stream_protocol(&prefix, "link")?, link::streams::WAITING_MAX),
         exchanges: link::streams::StreamBehaviour::new(stream_protocol(&prefix, "exchange")?, exchange::WAITING_MAX)
@@ -135,10 +129,10 @@ fn behaviour(config: &NetworkConfig) -> Result<(NodeBehaviour, Option<io::Error>
         gossip: gossip::build(&prefix, limits.gossip_bytes_max).map_err(StartError::Limits)?,
         identify: protocols::identify(&config.keypair, &prefix),
         kademlia: protocols::kademlia(me, stream_protocol(&prefix, "kad")?),
-        mdns_ipv4: mdns.ipv4,
-        mdns_ipv6: mdns.ipv6,
-    };
-    Ok((behaviour, mdns.problem))
+        // The event loop starts multicast DNS, because its kind depends on the interfaces.
+        mdns_ipv4: None.into(),
+        mdns_ipv6: None.into(),
+    })
 }
 
 fn stream_protocol(prefix: &str, name: &str) -> Result<StreamProtocol, StartError> {
@@ -236,7 +230,7 @@ mod tests {
         let me = config.keypair.public().to_peer_id();
         let membership = Arc::new(LocalMembership::new(&config.secret, me, [], config.limits.revoked_max));
         let (relay_transport, _arrivals) = relay::transport::RelayTransport::new(relay::channel().0);
-        let (mut swarm, _) = build(&config, &membership, relay_transport, Arc::default()).unwrap();
+        let mut swarm = build(&config, &membership, relay_transport, Arc::default()).unwrap();
         let error = listen(&mut swarm, std::slice::from_ref(&address), Instant::now()).err();
         assert!(matches!(&error, Some(StartError::AddressInUse(taken)) if *taken == address), "{error:?}");
     }

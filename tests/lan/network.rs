@@ -5,6 +5,7 @@ pub(crate) mod away;
 pub(crate) mod commuter;
 pub(crate) mod diagnosis;
 pub(crate) mod discovery;
+pub(crate) mod multicast;
 pub(crate) mod outage;
 pub(crate) mod paths;
 pub(crate) mod relay;

@@ -10,6 +10,7 @@ use libp2p::{
     swarm::behaviour::toggle::Toggle,
 };
 
+use super::multicast::Libp2pFamilies;
 use crate::config::NetworkLimits;
 
 /// Changed addresses are pushed; this interval only covers a lost push. It is long, because it applies to each link.
@@ -90,7 +91,7 @@ pub(crate) fn end_bootstrap(kademlia: &mut KademliaBehaviour) {
 pub(crate) type MdnsBehaviour = Toggle<mdns::tokio::Behaviour>;
 
 /// On most networks IPv6 repeats what IPv4 finds, so it queries less often.
-const IPV6_SLOWER: u32 = 3;
+pub(super) const IPV6_SLOWER: u32 = 3;
 
 /// The behaviours that started, and the error if IPv4 did not.
 pub(crate) struct MdnsStarted {
@@ -101,14 +102,10 @@ pub(crate) struct MdnsStarted {
 
 /// Multicast DNS on the local network, over IPv4 and IPv6. Where the system forbids it (as Android does), the node runs
 /// without it.
-pub(crate) fn mdns(me: PeerId, enabled: bool, limits: &NetworkLimits) -> MdnsStarted {
-    if !enabled {
-        return MdnsStarted { ipv4: None.into(), ipv6: None.into(), problem: None };
-    }
-
+pub(crate) fn mdns(me: PeerId, families: Libp2pFamilies, limits: &NetworkLimits) -> MdnsStarted {
     let ipv4_config = mdns::Config { ttl: limits.mdns_ttl, query_interval: limits.mdns_interval, enable_ipv6: false };
-    let (ipv4, problem) = match mdns::tokio::Behaviour::new(ipv4_config, me) {
-        Ok(behaviour) => (Some(behaviour), None),
+    let (ipv4, problem) = match families.ipv4.then(|| mdns::tokio::Behaviour::new(ipv4_config, me)).transpose() {
+        Ok(behaviour) => (behaviour, None),
         Err(error) => (None, Some(error)),
     };
 
@@ -117,9 +114,8 @@ pub(crate) fn mdns(me: PeerId, enabled: bool, limits: &NetworkLimits) -> MdnsSta
         query_interval: limits.mdns_interval * IPV6_SLOWER,
         enable_ipv6: true,
     };
-    let ipv6 = mdns::tokio::Behaviour::new(ipv6_config, me)
-        .inspect_err(|error| tracing::debug!(%error, "no multicast DNS over IPv6"))
-        .ok();
+    let ipv6 = families.ipv6.then(|| mdns::tokio::Behaviour::new(ipv6_config, me)).transpose();
+    let ipv6 = ipv6.inspect_err(|error| tracing::debug!(%error, "no multicast DNS over IPv6")).unwrap_or_default();
 
     MdnsStarted { ipv4: ipv4.into(), ipv6: ipv6.into(), problem }
 }

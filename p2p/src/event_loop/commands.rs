@@ -52,7 +52,7 @@ impl EventLoop {
                 let sockets = links.filter_map(|link| self.listen_address_of(link)).collect();
                 drop(answer.send(sockets));
             }
-            NetworkCommand::Invited => self.switch_mdns(),
+            NetworkCommand::Invited => self.switch_mdns(now),
             // The event loop handles this command itself.
             NetworkCommand::Shutdown(_) => {}
         }

@@ -44,10 +44,12 @@ impl EventLoop {
             }
             SwarmEvent::NewListenAddr { address, .. } => {
                 self.report([NetworkEvent::Listening(address)]);
+                self.multicast.review(now);
                 // An interface came up, so peers that were unreachable may be reachable now.
                 self.reachability.retry_all(now);
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
+                self.multicast.review(now);
                 self.report([NetworkEvent::NotListening {
                     address,
                     reason: "the network interface went away".to_owned(),
@@ -59,6 +61,7 @@ impl EventLoop {
                     self.report([NetworkEvent::NotListening { address, reason: reason.clone() }]);
                 }
                 self.listeners.closed(listener_id, now);
+                self.multicast.review(now);
             }
             SwarmEvent::ListenerError { error, .. } => {
                 tracing::debug!(%error, "could not accept a connection")

@@ -1,16 +1,11 @@
 //! Handles events of the discovery protocols: members seen on the network, members known to others, and their
 //! addresses.
 
-use crate::locks::unpoisoned;
 use std::time::Instant;
 
 use libp2p::{
-    Multiaddr, PeerId,
-    core::transport::ListenerId,
-    identify,
+    Multiaddr, PeerId, identify,
     kad::{self, GetClosestPeersError, GetClosestPeersOk, QueryResult},
-    mdns,
-    swarm::{FromSwarm, NetworkBehaviour, NewListenAddr},
 };
 
 use super::EventLoop;
@@ -19,7 +14,7 @@ use crate::event::NetworkEvent;
 use crate::reachability::AddressSource;
 use crate::{
     discovery::{
-        self, MulticastStatus,
+        self,
         addresses::{self, Loopback},
         protocols,
     },
@@ -120,54 +115,6 @@ impl EventLoop {
             }
         }
         has_new_member
-    }
-
-    fn on_mdns(&mut self, event: mdns::Event, now: Instant) {
-        unpoisoned(self.shared.multicast.write()).handle(&event);
-        // An expired announcement proves nothing: connections and dial attempts show whether the peer is there.
-        let mdns::Event::Discovered(seen) = event else {
-            return;
-        };
-        for (peer, address) in seen {
-            if let Some(address) = addresses::usable(&address, Loopback::Reject) {
-                self.reachability.learn(peer, address, AddressSource::Sighting, now);
-            }
-        }
-    }
-
-    /// Stops multicast DNS while other members answer in place of this node, and restarts it when they are gone. A node
-    /// with an open invitation always takes part, because the invited device has to find this particular node.
-    pub(super) fn switch_mdns(&mut self) {
-        let Some(suppression) = &mut self.mdns_suppression else { return };
-        let mut multicast = unpoisoned(self.shared.multicast.write());
-        let me = self.membership.me();
-
-        // A peer that still waits to be dialled counts as a responder, too. The nodes of a large cluster cannot wait for
-        // their links before they stop multicast DNS, because its traffic alone would keep the handshakes from finishing.
-        let can_respond = |peer: &PeerId| self.running.contains_key(peer) || self.reachability.is_queued(peer);
-        let may_stop = suppression.update(me, multicast.heard.keys().copied(), can_respond);
-        let is_on = !may_stop || self.membership.is_inviting();
-        if is_on == multicast.is_on {
-            return;
-        }
-
-        let mut mdns = protocols::mdns(me, is_on, &self.limits);
-        // The swarm reports each listen address only once, so the new behaviours need a replay.
-        for addr in self.swarm.listeners() {
-            let event = FromSwarm::NewListenAddr(NewListenAddr { listener_id: ListenerId::next(), addr });
-            mdns.ipv4.on_swarm_event(event);
-            mdns.ipv6.on_swarm_event(event);
-        }
-
-        *multicast = MulticastStatus {
-            is_on,
-            problem: mdns.problem.map(|error| error.to_string()),
-            ..MulticastStatus::default()
-        };
-
-        let behaviour = self.swarm.behaviour_mut();
-        behaviour.mdns_ipv4 = mdns.ipv4;
-        behaviour.mdns_ipv6 = mdns.ipv6;
     }
 
     /// Looks for other members if a lookup is due.

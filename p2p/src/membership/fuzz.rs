@@ -10,7 +10,7 @@ use super::{
     ClusterSecret, LocalMembership, RecoveryPhrase, certificate_exchange, key_of, peer_of, proof, read_words, words,
 };
 use crate::client::NetworkShared;
-use crate::discovery::MulticastStatus;
+use crate::discovery::MulticastState;
 use crate::{
     NetworkClient, NetworkLimits, exchange,
     parsers::{FuzzStream, finish_now},
@@ -48,7 +48,7 @@ fn member(statements: Option<StatementSet>) -> LocalMembership {
 /// The handle of device 1 in that cluster, without any network.
 #[must_use]
 pub fn client() -> NetworkClient {
-    let shared = NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default(), Arc::default());
+    let shared = NetworkShared::new(&NetworkLimits::default(), MulticastState::default(), Arc::default());
     let (_, incoming) = exchange::channel();
     NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(Some(statements()))))
 }

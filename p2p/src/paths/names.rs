@@ -22,10 +22,9 @@ use hickory_proto::{
 use tokio::{net::UdpSocket, time::timeout};
 
 use super::resolver::look_up_host;
-use crate::discovery::addresses::is_link_local;
+use crate::discovery::{addresses::is_link_local, multicast::MDNS_PORT};
 use crate::interfaces::LocalAddress;
 
-const MDNS_PORT: u16 = 5353;
 /// How often a multicast query is sent. All queries together take less time than the dial timeout.
 const QUERIES: usize = 3;
 const ANSWER_TIME: Duration = Duration::from_millis(500);

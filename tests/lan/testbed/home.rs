@@ -174,6 +174,16 @@ impl HomeDevice {
         ));
     }
 
+    /// Starts Avahi on this device. `settings` continues the section `[server]` of its configuration.
+    pub fn start_avahi(&self, settings: &str) {
+        rc_rig::needs!(Program("avahi-daemon"));
+        self.host.write("avahi.conf", format!("[server]\nenable-dbus=no\n{settings}\n"));
+        self.host.run_as_root(
+            "mount -t tmpfs run /run; \
+             avahi-daemon --daemonize --no-drop-root --no-chroot --no-rlimits --file /home/user/avahi.conf",
+        );
+    }
+
     /// The row of another device in `peers`.
     pub fn row(&self, name: &str) -> Result<Value, String> {
         let peers = self.node.get("/v1/peers")?;
