@@ -356,6 +356,15 @@ impl NetworkClient {
         narrow.hosts()
     }
 
+    /// The known addresses of the members, whether they are linked or not.
+    #[doc(hidden)]
+    pub async fn member_addresses(&self) -> Vec<(PeerId, Vec<Multiaddr>)> {
+        let (answer, answered) = oneshot::channel();
+        // If the command cannot be queued, `answer` is dropped with it, and the list is empty.
+        let _ = self.command(NetworkCommand::MemberAddresses(answer));
+        answered.await.unwrap_or_default()
+    }
+
     /// The streams that peers open. Only the first caller gets them; while nobody has taken them, they are refused.
     #[must_use]
     pub fn take_incoming(&self) -> Option<exchange::IncomingStreams> {

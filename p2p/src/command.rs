@@ -18,6 +18,8 @@ pub(crate) enum NetworkCommand {
     Relay(PeerId, PeerPredicate),
     /// Asks for the listening addresses of the peers with a direct link.
     ListenAddresses(oneshot::Sender<Vec<std::net::SocketAddr>>),
+    /// Asks for the known addresses of the members.
+    MemberAddresses(oneshot::Sender<Vec<(PeerId, Vec<Multiaddr>)>>),
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),

@@ -15,6 +15,7 @@ use libp2p::Multiaddr;
 use crate::discovery::addresses::{self, is_link_local};
 
 pub(crate) mod changes;
+pub(crate) mod routes;
 
 /// Limit on the announced addresses of container bridges. A peer remembers few addresses, and a host may have dozens.
 const CONTAINER_ADDRESSES_MAX: usize = 2;

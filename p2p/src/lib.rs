@@ -70,6 +70,7 @@ pub use error::{CommandError, GossipError, OpenStreamError, SendError, StartErro
 pub use event::{NetworkEvent, RejectReason};
 pub use exchange::IncomingStreams;
 pub use inbox::EventReceiver;
+pub use interfaces::routes::{ClaimedRoute, RouteClaim, UnreachedNode, claimed_routes};
 pub use interfaces::{lan_addresses, ticket_addresses};
 pub use join::{AskedDevices, InviterSearch, SearchError, search, search_and_list};
 pub use libp2p::{Multiaddr, PeerId, Stream, identity::Keypair, multiaddr};

@@ -119,6 +119,11 @@ impl ReachabilityTable {
         is_new
     }
 
+    /// The peers that the caller knows.
+    pub(crate) fn expected(&self) -> impl Iterator<Item = PeerId> {
+        self.peers.iter().filter(|(_, peer)| peer.expected).map(|(id, _)| *id)
+    }
+
     pub(crate) fn knows(&self, peer: &PeerId) -> bool {
         self.peers.contains_key(peer)
     }

@@ -23,7 +23,7 @@ const ALLOWED: &str = "
     client:     base guess model packages scheduler streams tree undo
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store streams
-    doctor:     base device model scheduler
+    doctor:     base device model p2p scheduler
     driver:     base device guess handler model p2p runner sandbox scheduler store streams telemetry
     engine:     base checkpoint config device driver guess handler model notify p2p packages runner sandbox
                 scheduler secrets serve software store streams telemetry terminal tree view volumes workdirs

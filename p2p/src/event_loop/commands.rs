@@ -52,6 +52,10 @@ impl EventLoop {
                 let sockets = links.filter_map(|link| self.listen_address_of(link)).collect();
                 drop(answer.send(sockets));
             }
+            NetworkCommand::MemberAddresses(answer) => {
+                let members = self.reachability.expected().map(|peer| (peer, self.reachability.addresses(&peer)));
+                drop(answer.send(members.collect()));
+            }
             NetworkCommand::Invited => self.switch_mdns(now),
             // The event loop handles this command itself.
             NetworkCommand::Shutdown(_) => {}

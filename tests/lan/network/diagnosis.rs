@@ -8,8 +8,12 @@ use std::process::Command;
 
 const LISTEN: [&str; 2] = ["--listen", "0.0.0.0:4001"];
 /// The areas of `doctor` that are about the network.
-const AREAS: [&str; 9] =
-    ["alone", "connection", "direct", "firewall", "identity", "isolation", "listening", "nat", "rejected"];
+const AREAS: [&str; 10] =
+    ["alone", "connection", "direct", "firewall", "identity", "isolation", "listening", "nat", "rejected", "route"];
+/// The firewall that ufw sets up: it lets only multicast DNS in.
+const UFW: &str = "iif lo accept; ct state established accept; udp dport 5353 accept; drop";
+/// The zone `public` of firewalld.
+const FIREWALLD: &str = "iif lo accept; ct state established,related accept; reject with icmpx admin-prohibited";
 
 /// `nas` (10.78.1.1) has a running node; `laptop` (.2) and `other` (.3) have none.
 struct HomeNetwork {
@@ -51,6 +55,32 @@ impl HomeNetwork {
 
     fn block(&mut self, rule: &str) -> &mut Self {
         self.wifi.filter(rule);
+        self
+    }
+
+    fn close_firewalls(&mut self, rules: &str) -> &mut Self {
+        self.nas.net.filter("input", rules);
+        self.laptop.net.filter("input", rules);
+        self
+    }
+
+    /// Gives `laptop` the interface `tun0`, which leads nowhere, and runs a line that changes its routes.
+    fn vpn(&mut self, line: &str) -> &mut Self {
+        let office = Segment::open();
+        self.laptop.net.plug(&office, "tun0", &["10.8.0.2/24"]);
+        self.laptop.net.run(line);
+        self.more.push(office.0);
+        self
+    }
+
+    /// Restarts the node of `laptop` around a change, so that it knows `nas` only from its saved addresses.
+    fn restart(&mut self, change: impl FnOnce(&mut Self) -> &mut Self) -> &mut Self {
+        until("it has the address of nas", PATIENCE, || {
+            self.laptop.node.get("/v1/checkup")?["devices"][0]["version"].as_str().map(drop).ok_or_else(String::new)
+        });
+        assert_eq!(self.laptop.node.say(&["stop"]).code, 0);
+        self.laptop.node.kill();
+        change(self).laptop.start(&LISTEN);
         self
     }
 
@@ -103,8 +133,10 @@ impl HomeNetwork {
 /// Makes a network, and returns the device on which the user types.
 type BuildNetwork = fn(&mut HomeNetwork) -> &HomeDevice;
 
-/// Each case has exactly one finding about the network: its area, whether it is a problem, and a part of its cause.
-const DOCTOR: &[(&str, BuildNetwork, &str, bool, &str)] = &[
+/// A case has exactly one finding about the network: its area, whether it is a problem, and a part of its cause.
+type DoctorCase = (&'static str, BuildNetwork, &'static str, bool, &'static str);
+
+const DOCTOR: &[DoctorCase] = &[
     (
         "a ticket, and isolated clients",
         |it| &it.block("drop").join().laptop,
@@ -191,6 +223,76 @@ const DOCTOR: &[(&str, BuildNetwork, &str, bool, &str)] = &[
     ),
 ];
 
+/// The same for obstacles on the devices themselves, and for two networks that look like them.
+const OBSTACLES: &[DoctorCase] = &[
+    (
+        "ufw on both",
+        |it| &it.close_firewalls(UFW).join().laptop,
+        "firewall",
+        true,
+        "both devices are closed: one is on here, and 10.78.1.1:4001",
+    ),
+    (
+        "firewalld on both, after they have met",
+        |it| &it.join().meet().restart(|it| it.close_firewalls(FIREWALLD)).laptop,
+        "firewall",
+        true,
+        "both devices are closed: one is on here, and nas (10.78.1.1:4001)",
+    ),
+    (
+        "a rule for the port on both",
+        |it| &it.close_firewalls("tcp dport 4001 reject").join().nas,
+        "firewall",
+        true,
+        "both devices are closed",
+    ),
+    (
+        "firewalls that cannot be observed",
+        |it| &it.close_firewalls("iifname eth0 tcp dport 4001 drop").join().laptop,
+        "isolation",
+        true,
+        "the firewalls of both devices are closed, or",
+    ),
+    (
+        "firewalls, and isolated clients",
+        |it| &it.close_firewalls(UFW).block("meta pkttype != multicast drop").join().laptop,
+        "isolation",
+        true,
+        "of 10.78.1.1:4001",
+    ),
+    (
+        "a VPN with the same subnet",
+        |it| &it.vpn("ip route add 10.78.1.0/24 dev tun0 table 52; ip rule add table 52").join().laptop,
+        "route",
+        true,
+        "a VPN (tun0) has claimed the route to 10.78.1.0/24",
+    ),
+    (
+        "the same without a node",
+        |it| &it.vpn("ip route add 10.78.1.0/25 dev tun0").laptop,
+        "route",
+        true,
+        "a VPN (tun0) has claimed the route to 10.78.1.0/24",
+    ),
+    (
+        "a kill switch",
+        |it| {
+            it.laptop.net.filter("output", "oifname eth0 drop");
+            &it.vpn("ip route add default dev tun0").join().laptop
+        },
+        "route",
+        true,
+        "kill switch of a VPN (tun0)",
+    ),
+    (
+        "a VPN that leaves the LAN alone",
+        |it| &it.vpn("ip route add default dev tun0").block("drop").join().laptop,
+        "connection",
+        true,
+        "tried 10.78.1.1:4001 (",
+    ),
+];
+
 /// Runs the cases at the same time, because most of their time is spent waiting.
 fn for_each<T: Sync>(cases: &[T], name: fn(&T) -> &str, check: fn(&T, &mut HomeNetwork)) {
     std::thread::scope(|scope| {
@@ -204,8 +306,18 @@ fn for_each<T: Sync>(cases: &[T], name: fn(&T) -> &str, check: fn(&T, &mut HomeN
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn doctor_names_the_cause_of_each_broken_network() {
+    check_doctor(DOCTOR);
+}
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn doctor_names_closed_firewalls_and_the_route_of_a_vpn() {
+    check_doctor(OBSTACLES);
+}
+
+fn check_doctor(cases: &[DoctorCase]) {
     for_each(
-        DOCTOR,
+        cases,
         |case| case.0,
         |&(name, build, area, problem, part), network| {
             let device = build(network);
@@ -224,6 +336,52 @@ fn doctor_names_the_cause_of_each_broken_network() {
             });
         },
     );
+}
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_vpn_that_comes_up_under_a_link_is_not_called_a_firewall() {
+    let mut network = HomeNetwork::new();
+    // Only the first packet in each direction of a connection goes into the VPN, so the link survives.
+    network.join().meet().vpn(
+        "nft 'table ip vpn { chain o { type route hook output priority 0; tcp flags & syn == 0 meta mark set 1; }; }'; \
+         ip route add 10.78.1.0/24 dev tun0 table 52; ip rule add not fwmark 1 table 52",
+    );
+
+    for (device, is_behind_vpn) in [(&network.laptop, true), (&network.nas, false)] {
+        let areas = device.node.say(&["doctor", "-o", "id"]).out;
+        let has = |area: &str| areas.lines().any(|line| line == area);
+        assert!(!has("firewall") && has("route") == is_behind_vpn, "{areas}");
+    }
+}
+
+#[test]
+#[ignore = "needs root, the tools of a LAN and Avahi"]
+fn doctor_names_a_taken_port_5353_and_the_node_takes_it_once_it_is_free() {
+    let mut network = HomeNetwork::new();
+    let laptop = &mut network.laptop;
+    laptop.start_avahi("disallow-other-stacks=yes");
+    let names_port = |laptop: &HomeDevice| {
+        let said = laptop.node.say(&["doctor", "-o", "json"]);
+        let is_about_port = |finding: &Value| {
+            finding["problem"] == true && finding["cause"].to_string().contains("has taken UDP port 5353")
+        };
+        if said.json().as_array().into_iter().flatten().any(is_about_port) { Ok(()) } else { Err(said.out) }
+    };
+    until("it is named without a node", PATIENCE, || names_port(laptop));
+
+    laptop.start(&LISTEN);
+    assert_eq!(names_port(laptop), Ok(()));
+    until("the node has noticed", PATIENCE, || {
+        laptop.node.get("/v1/checkup")?["multicast_problem"].as_str().map(drop).ok_or_else(String::new)
+    });
+
+    laptop.host.run_as_root("avahi-daemon --kill");
+    until("it hears nas", PATIENCE, || match laptop.node.get("/v1/checkup")? {
+        seen if seen["heard"][0].is_object() && seen["multicast_problem"].is_null() => Ok(()),
+        seen => Err(seen.to_string()),
+    });
+    assert!(names_port(laptop).is_err());
 }
 
 /// Each case: the rule of the Wi-Fi, what follows the words, whether they are right, and a part of the answer. A

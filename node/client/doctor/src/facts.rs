@@ -3,6 +3,8 @@
 use rc_node_model::api::{ClusterView, PeerView, SoftwareList, TroubleView};
 use rc_node_model::reasons::ViewSurvey;
 use rc_node_model::routes::{CheckedView, CheckupView};
+use rc_p2p::ClaimedRoute;
+use std::net::SocketAddr;
 
 /// The answers of the running node.
 #[derive(Debug, Clone, Default)]
@@ -18,11 +20,34 @@ pub struct DoctorInputs {
     pub views: ViewSurvey,
     /// The firewall of this system, if it is one that is known.
     pub firewall: Option<FirewallKind>,
+    pub local: LocalNetwork,
+}
+
+/// The settings of this system that may stand between its node and the others.
+#[derive(Debug, Clone, Default)]
+pub struct LocalNetwork {
+    /// The node wants UDP port 5353, and another program does not share it.
+    pub(crate) is_mdns_port_taken: bool,
+    pub(crate) claimed_routes: Vec<ClaimedRoute>,
+    /// A firewall was seen to drop incoming packets. It may still have a rule for the node's port.
+    pub(crate) has_firewall: bool,
+}
+
+impl LocalNetwork {
+    /// Whether packets for a known node take a wrong route.
+    pub(crate) fn hides_node(&self) -> bool {
+        self.claimed_routes.iter().any(|route| route.hides_node)
+    }
 }
 
 impl DoctorInputs {
     pub(crate) fn me(&self) -> Option<&PeerView> {
         self.peers.iter().find(|peer| peer.me)
+    }
+
+    /// The addresses at which the node listens.
+    pub(crate) fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
+        self.status.listening.iter().filter_map(|address| socket(address))
     }
 
     /// The other members, online or not.
@@ -38,6 +63,14 @@ impl DoctorInputs {
     /// The connected devices that have answered.
     pub(crate) fn answers(&self) -> impl Iterator<Item = &CheckedView> {
         self.checkup.devices.iter().filter(|device| device.version.is_some())
+    }
+}
+
+/// Reads an address such as `/ip4/192.168.1.7/tcp/4001`.
+pub(crate) fn socket(address: &str) -> Option<SocketAddr> {
+    match address.split('/').collect::<Vec<_>>()[..] {
+        ["", "ip4" | "ip6", ip, "tcp", port] => Some(SocketAddr::new(ip.parse().ok()?, port.parse().ok()?)),
+        _ => None,
     }
 }
 

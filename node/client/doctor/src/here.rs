@@ -1,4 +1,6 @@
-//! Checks that need no node: the disk, and what an installed node will need.
+//! Checks that need no node: the disk, the network settings, and what an installed node will need.
+
+mod network;
 
 use crate::finding::DoctorFinding;
 use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};

@@ -1,6 +1,7 @@
 //! Explains why `join` has found no invitation. Only the device that shows the words can call them wrong.
 
 use crate::finding::names;
+use crate::obstacles::FREE_MDNS_PORT;
 
 const WRONG_WORDS: &str = "the words are wrong, too old, or used up: they let in one device, unless `rc-node invite` was \
     given --devices; run `rc-node invite` again on the other device";
@@ -24,12 +25,14 @@ pub struct FailedSearch {
     pub refused: Vec<String>,
     /// The addresses at which no device answered.
     pub unreached: Vec<String>,
+    /// Another program does not share the port of multicast DNS.
+    pub is_mdns_port_taken: bool,
 }
 
 impl FailedSearch {
     /// The cause and the advice.
     pub fn explain(&self) -> (String, String) {
-        let Self { given, refused, unreached } = self;
+        let Self { given, refused, unreached, is_mdns_port_taken } = self;
         let [refusing, silent] = [refused, unreached].map(|all| names(all.iter().map(String::as_str)));
         let has_answered = match given {
             InviterGiven::ByTicket => !refused.is_empty(),
@@ -39,9 +42,14 @@ impl FailedSearch {
             return ("the device answered, and has no open invitation with these words".into(), WRONG_WORDS.into());
         }
 
-        let blocked = "check that its node runs, and that no firewall, guest network or \"client isolation\" of the \
-                       Wi-Fi is in the way";
+        let blocked = "check that its node runs, and that no firewall, VPN, guest network or \"client isolation\" of \
+                       the Wi-Fi is in the way";
         match (refused.is_empty(), unreached.is_empty()) {
+            (true, true) if *is_mdns_port_taken => (
+                "another program has taken UDP port 5353, so no device was found, and the words were not checked"
+                    .to_owned(),
+                FREE_MDNS_PORT.to_owned(),
+            ),
             (true, true) => (
                 "no device was found, so the words were not checked".to_owned(),
                 format!("check that the device that invites is in the same network, or {NAME_IT}"),
@@ -79,8 +87,17 @@ mod tests {
             (InviterGiven::Addresses(at()), at()),
             (InviterGiven::Addresses(vec![]), vec![]),
         ] {
-            let (why, hint) = FailedSearch { given, refused: Vec::new(), unreached }.explain();
+            let (why, hint) =
+                FailedSearch { given, refused: Vec::new(), unreached, is_mdns_port_taken: false }.explain();
             assert!(why.ends_with("the words were not checked") && !hint.contains("wrong"), "{why}: {hint}");
         }
+    }
+
+    #[test]
+    fn a_taken_port_explains_why_no_device_was_found() {
+        let given = InviterGiven::Addresses(Vec::new());
+        let search = FailedSearch { given, refused: Vec::new(), unreached: Vec::new(), is_mdns_port_taken: true };
+        let (why, hint) = search.explain();
+        assert!(why.contains("UDP port 5353") && hint.contains("--peer"), "{why}: {hint}");
     }
 }

@@ -1,4 +1,5 @@
-//! The diagnoses of `rc-node doctor` and `rc-node join`: turns answers into findings. Asks nobody, and prints nothing.
+//! The diagnoses of `rc-node doctor` and `rc-node join`: turns answers, and what [`here`] observes, into findings. Asks no
+//! node, and prints nothing.
 
 #![forbid(unsafe_code)]
 
@@ -8,6 +9,7 @@ mod finding;
 pub mod here;
 mod join;
 mod network;
+mod obstacles;
 mod paths;
 mod software;
 #[cfg(test)]
@@ -16,10 +18,11 @@ mod troubles;
 mod work;
 
 pub use devices::is_out;
-pub use facts::{DoctorInputs, FirewallKind};
+pub use facts::{DoctorInputs, FirewallKind, LocalNetwork};
 pub use finding::DoctorFinding;
 pub use join::{FailedSearch, InviterGiven};
 pub use network::firewall_hint;
+pub use obstacles::local_obstacles;
 
 use rc_node_model::api::{ClusterView, PeerView};
 

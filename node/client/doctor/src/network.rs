@@ -2,10 +2,11 @@
 
 use crate::facts::{DoctorInputs, FirewallKind};
 use crate::finding::{DoctorFinding, names};
+use crate::obstacles;
 use rc_node_model::api::PeerView;
 use rc_node_model::routes::{CheckedView, PortReachability};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 /// Devices announce themselves every 20 s, so a node that has just started may not have heard the others yet.
 const HEARD_AFTER_S: u64 = 60;
@@ -17,20 +18,17 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     if facts.has_twin() {
         return Vec::new();
     }
-    let all = [listens(facts), translated(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)];
-    all.into_iter().flatten().collect()
-}
 
-fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
-    facts.status.listening.iter().filter_map(|address| match address.split('/').collect::<Vec<_>>()[..] {
-        ["", "ip4" | "ip6", ip, "tcp", port] => Some(SocketAddr::new(ip.parse().ok()?, port.parse().ok()?)),
-        _ => None,
-    })
+    let mut found: Vec<_> =
+        [listens(facts), translated(facts), ports(facts), relayed(facts)].into_iter().flatten().collect();
+    found.extend(obstacles::explain(facts, connected(facts)));
+    found.extend(multicast(facts));
+    found
 }
 
 /// It has an address at which others can reach it.
 fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let mut all = sockets(facts).peekable();
+    let mut all = facts.sockets().peekable();
     if all.peek().is_none() {
         let advice = "connect it to the network; if it is connected, see the node's log and its setting `listen`";
         return Some(DoctorFinding::problem(
@@ -49,7 +47,7 @@ fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     })
 }
 
-fn reaches(device: &CheckedView) -> bool {
+pub(crate) fn reaches(device: &CheckedView) -> bool {
     device.ports.values().any(|reached| *reached == PortReachability::Open)
 }
 
@@ -65,13 +63,18 @@ fn translated(facts: &DoctorInputs) -> Option<DoctorFinding> {
 
 /// Others can connect to its ports.
 fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    if facts.local.hides_node() {
+        // The answers of this device get lost, whatever its firewall does.
+        return None;
+    }
+
     let tried = facts.answers().filter(|device| !device.ports.is_empty() && !device.translated);
     let (reach, fail): (Vec<_>, Vec<_>) = tried.partition(|device| reaches(device));
     let first = fail.first()?;
     let (port, how) = first.ports.iter().next()?;
     // A node may have a port for each family of addresses.
     let seen_as = first.seen_as.as_ref().and_then(|address| address.parse::<IpAddr>().ok());
-    let own = sockets(facts).find(|own| Some(own.ip()) == seen_as).map(|own| own.port());
+    let own = facts.sockets().find(|own| Some(own.ip()) == seen_as).map(|own| own.port());
     let (port, how) = own.and_then(|port| first.ports.get_key_value(&port)).unwrap_or((port, how));
     let who = names(fail.iter().map(|device| device.device.as_str()));
 
@@ -79,7 +82,7 @@ fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
         let cause =
             format!("{} cannot connect to this device at {address}: the node does not listen there", first.device);
         let advice = "name only a port: `rc-node config set listen 4001`";
-        let problem = sockets(facts).all(|own| own.ip().is_loopback());
+        let problem = facts.sockets().all(|own| own.ip().is_loopback());
         return Some(DoctorFinding { problem, ..DoctorFinding::note("listening", cause, advice) });
     }
 
@@ -116,12 +119,13 @@ fn relayed(facts: &DoctorInputs) -> Option<DoctorFinding> {
     })
 }
 
-/// The two usual causes of a network that carries announcements but no connections.
+/// The usual causes of a network that carries announcements but no connections.
 fn blocked_between(facts: &DoctorInputs, who: &str) -> String {
-    let port = sockets(facts).next().map_or_else(String::new, |address| format!(" {}", address.port()));
+    let port = facts.sockets().next().map_or_else(String::new, |address| format!(" {}", address.port()));
     format!(
-        "either a firewall blocks the node's port (here{port}; run `rc-node doctor` on {who}, too), or the Wi-Fi \
-         isolates its devices: turn off \"client isolation\" or \"guest network\" in the router, or use a cable"
+        "either firewalls on both devices block the node's port (here{port}), or a VPN has claimed the route (run \
+         `rc-node doctor` on {who}, too), or the Wi-Fi isolates its devices: turn off \"client isolation\" or \
+         \"guest network\" in the router, or use a cable"
     )
 }
 
@@ -168,6 +172,10 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     (!offline.is_empty() && offline.len() == others().count()).then(|| {
         let who = names(offline.iter().map(|peer| peer.shown_name()));
         let why = match (facts.checkup.multicast, &facts.checkup.multicast_problem) {
+            _ if facts.local.is_mdns_port_taken => "they are off, or not found, because UDP port 5353 is taken",
+            (true, None) if facts.local.has_firewall => {
+                "they are off, or in another network, or their firewalls are closed like the one on this device"
+            }
             (true, None) => "they are off, or in another network, or the Wi-Fi isolates its devices",
             (true, Some(_)) => "they are off, or this system does not let the node look for them",
             (false, _) => "they are off, or not found, because the node was started with --no-mdns",
@@ -178,7 +186,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
                           there: `rc-node config set peers ADDRESS:PORT`"
             .to_owned();
         // Nobody could try whether it is open.
-        if let (Some(firewall), Some(own)) = (facts.firewall, sockets(facts).next()) {
+        if let (Some(firewall), Some(own)) = (facts.firewall, facts.sockets().next()) {
             advice
                 .push_str(&format!(". If a firewall is on here, open the node's port: {}", firewall.open(own.port())));
         }
@@ -245,6 +253,11 @@ fn alone(facts: &DoctorInputs) -> DoctorFinding {
 
 /// Multicast DNS works in both directions.
 fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    if facts.local.is_mdns_port_taken {
+        // That obstacle has a finding of its own.
+        return None;
+    }
+
     let advice = "new devices still join if they are given an address: `rc-node join --peer ADDRESS:PORT`";
     if let Some(problem) = &facts.checkup.multicast_problem {
         return Some(DoctorFinding::note(

@@ -1,5 +1,7 @@
 //! Each cause is named, with its way out; a cluster in good health has none.
 
+mod obstacles;
+
 use super::{findings, here, is_wrong, is_wrong_in};
 use crate::facts::{DoctorInputs, FirewallKind};
 use crate::finding::DoctorFinding;

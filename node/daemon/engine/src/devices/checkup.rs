@@ -4,18 +4,21 @@
 //! A request is a [`CheckupRequest`], and the answer a [`CheckupReply`]. Older versions close the stream. The asked
 //! device connects only to the host that asks, so that no device can make another one connect to a third.
 
+mod dials;
+
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::{boxed, clock};
 use rc_node_driver::handle::answer::answer;
 use rc_node_driver::handle::weak_handle::WeakHandle;
+use rc_node_model::routes::FailedDialView;
 use rc_node_model::routes::NearbyView;
 use rc_node_model::routes::PortReachability;
 use rc_node_streams::network::{self, PeerStream, device_id};
 use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_p2p::multiaddr::Protocol;
-use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
+use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId, UnreachedNode, claimed_routes};
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,6 +100,8 @@ pub struct CheckupReport {
     pub outsiders: BTreeSet<DeviceId>,
     /// The heard devices that are linked or, if none is, at whose address a connection was accepted.
     pub accepting: BTreeSet<DeviceId>,
+    /// The addresses of members and of nodes nearby that accept no connection, as long as no device is linked.
+    pub failed_dials: Vec<FailedDialView>,
     /// The addresses that this device was given, and what happens there, as long as it has met no member.
     pub unreached: Option<BTreeMap<String, String>>,
     /// Another device has lately seen two hosts with the identity of this one.
@@ -232,15 +237,15 @@ impl Checkup {
             ..CheckupReport::default()
         };
 
-        let outsiders = &report.outsiders;
-        let unknown = heard.iter().filter(|(peer, _)| linked.is_empty() && !outsiders.contains(&device_id(peer)));
-        let tried = unknown.take(ASKED_MAX).flat_map(|(peer, all)| all.iter().filter_map(socket).map(|at| (*peer, at)));
-        let tried: Vec<_> = tried.collect();
-        let tried =
-            join_all(tried.into_iter().map(|(peer, at)| async move { (peer, connect(at.ip(), at.port()).await) }));
-        let (answers, tried, unreached) = tokio::join!(join_all(asked), tried, self.try_given());
-        let open = tried.iter().filter(|(_, port)| *port == PortReachability::Open).map(|(peer, _)| peer);
-        report.accepting = open.chain(linked.iter().filter(|peer| heard.contains_key(peer))).map(device_id).collect();
+        let dials =
+            async { if linked.is_empty() { self.try_others(&heard).await } else { dials::DialResults::default() } };
+        let (answers, dials, unreached) = tokio::join!(join_all(asked), dials, self.try_given());
+        let accepting = heard.iter().filter(|(peer, addresses)| {
+            let is_open = addresses.iter().filter_map(socket).any(|at| dials.open.contains(&at));
+            linked.contains(peer) || (is_open && !report.outsiders.contains(&device_id(peer)))
+        });
+        report.accepting = accepting.map(|(peer, _)| device_id(peer)).collect();
+        report.failed_dials = dials.failed;
         report.unreached = unreached;
         report.twins = self.history().told_of_twins_at.is_some_and(|at| at.elapsed() < TWINS_TIME);
 
@@ -251,6 +256,27 @@ impl Checkup {
             }
         }
         report
+    }
+
+    /// Tries the nodes that may be members: those that are heard, those that are known, and the given addresses.
+    async fn try_others(&self, heard: &BTreeMap<PeerId, BTreeSet<Multiaddr>>) -> dials::DialResults {
+        let outsiders = self.client.outsiders();
+        let members = self.client.member_addresses().await;
+        let mut peers: Vec<(_, Vec<_>)> =
+            heard.iter().map(|(peer, all)| (*peer, all.iter().cloned().collect())).collect();
+        peers.extend(members);
+        peers.retain(|(peer, _)| !outsiders.contains(peer));
+
+        let mut targets = Vec::new();
+        for (peer, addresses) in peers.into_iter().take(ASKED_MAX) {
+            targets.extend(addresses.iter().filter_map(socket).map(|at| (at, Some(peer))));
+        }
+        if let (Some(given), Some(driver)) = (&self.given, self.driver.get())
+            && !driver.has_met_member().await
+        {
+            targets.extend(given.iter().filter_map(socket).map(|at| (at, None)));
+        }
+        dials::try_all(targets).await
     }
 
     /// The hosts to which large packets are lost.
@@ -297,6 +323,8 @@ impl Checkup {
         let host = host.filter(|host| !matches!(host, IpAddr::V6(host) if host.is_unicast_link_local()));
         let tried =
             host.into_iter().flat_map(|host| question.ports.iter().take(PORTS_MAX).map(move |port| (host, *port)));
+        // An attempt that disappears in this device's VPN says nothing about the ports of the other one.
+        let tried = tried.filter(|at| !is_route_claimed((*at).into()));
         let ports = join_all(tried.map(|(host, port)| async move { (port, connect(host, port).await) })).await;
         let multicast = self.client.multicast();
 
@@ -324,6 +352,10 @@ async fn connect(host: IpAddr, port: u16) -> PortReachability {
         Ok(Err(_)) if began.elapsed() < CONNECT_TIME_MAX / 2 => PortReachability::Refused,
         _ => PortReachability::Silent,
     }
+}
+
+fn is_route_claimed(address: SocketAddr) -> bool {
+    claimed_routes(&[UnreachedNode { address, is_heard: false }]).iter().any(|route| route.hides_node)
 }
 
 /// Whether no interface of this device has an address.

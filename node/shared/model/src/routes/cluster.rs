@@ -90,6 +90,24 @@ pub struct CheckupView {
     /// IP addresses of devices to which large packets are lost.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub drops_large_packets: BTreeSet<String>,
+    /// The addresses of members and of nodes nearby that accept no connection; empty while a device is connected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_dials: Vec<FailedDialView>,
+}
+
+/// A failed attempt to connect to another node.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct FailedDialView {
+    /// The device that should be there; `null` for an address of a ticket or of `--peer`.
+    pub device_id: Option<String>,
+    /// The IP address and the port.
+    pub address: String,
+    /// Whether the connection was refused, as it is where no program listens.
+    pub refused: bool,
+    /// Whether the host is in a subnet of this device and answers ARP. Only Linux tells, and only for IPv4.
+    pub host_answers: bool,
 }
 
 /// The nodes around a device that is alone.

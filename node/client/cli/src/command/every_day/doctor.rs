@@ -11,7 +11,9 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
-use rc_node_doctor::{DoctorFinding, DoctorInputs, FirewallKind, findings, firewall_hint, here};
+use rc_node_doctor::{
+    DoctorFinding, DoctorInputs, FirewallKind, LocalNetwork, findings, firewall_hint, here, local_obstacles,
+};
 use rc_node_model::api::{PeerView, TroubleSeverity};
 use rc_node_model::command::local_view::VIEWS_DIR;
 use rc_node_model::reasons::ViewSurvey;
@@ -88,7 +90,9 @@ async fn ask(paths: &NodePaths) -> Result<DoctorInputs, CliError> {
     let peers = session.client.call(PEERS.call()).await?;
     let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
     let views = views(paths, &mut session).await;
-    Ok(DoctorInputs { status, peers, checkup, software, troubles, views, firewall: FirewallKind::find() })
+    let firewall = FirewallKind::find();
+    let facts = DoctorInputs { status, peers, checkup, software, troubles, views, firewall, ..DoctorInputs::default() };
+    Ok(DoctorInputs { local: LocalNetwork::observe(&facts), ..facts })
 }
 
 /// The devices by whether they can use `--with local`. Empty if none can, unless the user has tried that flag.
@@ -126,6 +130,7 @@ fn alone(paths: &NodePaths) -> Vec<DoctorFinding> {
         Ok(settings) => {
             let port =
                 settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
+            found.extend(local_obstacles(&LocalNetwork::without_node(settings.node.mdns), false));
             found.extend(firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
             found.extend(settings::check(paths, None));
         }

@@ -107,7 +107,7 @@ pub(crate) async fn credentials(
                 "Android may not let Termux search the network".to_owned(),
                 "join with the ticket that `rc-node invite` shows, or add --peer with that device's address".to_owned(),
             ),
-            _ => FailedSearch { given, refused, unreached }.explain(),
+            _ => FailedSearch { given, refused, unreached, is_mdns_port_taken: rc_p2p::is_mdns_port_taken() }.explain(),
         };
         CliError::new(ExitKind::Failed, NOT_FOUND, why, hint)
     })
