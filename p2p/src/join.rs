@@ -140,7 +140,8 @@ impl SearchQueue {
     }
 }
 
-/// Finds the device that has an open invitation with these words, and returns the credentials that it sends.
+/// Finds the device that has an open invitation with these words, and returns the credentials that it sends. Their
+/// ticket begins with the address at which the device answered.
 ///
 /// # Errors
 /// See [`SearchError`].
@@ -190,7 +191,10 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
         tokio::select! {
             Some(report) = multicast.reports.recv() => queue.add_discovered(report, search.inviter),
             Some((attempt, answer)) = attempts.next() => match answer {
-                Ok(Ok(Some(credentials))) => return Ok(credentials),
+                Ok(Ok(Some(JoinCredentials { ticket, statements }))) => {
+                    // Behind a forwarded port, the inviter does not know the address at which it was reached.
+                    return Ok(JoinCredentials { ticket: ticket.with_first_addresses([attempt.address]), statements });
+                }
                 // The device has no invitation with these words, or has refused this device.
                 Ok(Ok(None)) => {
                     list.unreached.remove(&attempt.listed_address);

@@ -6,7 +6,7 @@
 //!
 //! The content of version 1 is the cluster's secret, 32 bytes. Version 2 is in [`words`].
 
-use std::{fmt, str::FromStr};
+use std::{collections::HashSet, fmt, str::FromStr};
 
 use libp2p::Multiaddr;
 
@@ -67,6 +67,14 @@ impl JoinTicket {
     #[must_use]
     pub fn new(secret: ClusterSecret, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
         Self { secret, addresses: fitting_addresses(addresses) }
+    }
+
+    /// The ticket with these addresses in front of its own, as far as they fit.
+    #[must_use]
+    pub fn with_first_addresses(self, first: impl IntoIterator<Item = Multiaddr>) -> Self {
+        let mut seen = HashSet::new();
+        let distinct = first.into_iter().chain(self.addresses).filter(|address| seen.insert(address.clone()));
+        Self::new(self.secret, distinct)
     }
 
     /// The cluster's secret.

@@ -85,3 +85,11 @@ fn debug_hides_the_secret() {
     let shown = format!("{:?} {:?}", ticket(TWO), ticket(TWO).secret());
     assert!(!shown.contains("1, 2, 3") && !shown.contains("010203"), "{shown}");
 }
+
+#[test]
+fn addresses_that_are_put_first_displace_the_last_ones_and_are_not_repeated() {
+    let at = |n: u8| format!("/ip4/192.0.2.{n}/tcp/4001").parse::<Multiaddr>().unwrap();
+    let full = JoinTicket::new(ClusterSecret::from([1; 32]), [1, 2, 3, 4].map(at));
+    assert_eq!(full.clone().with_first_addresses([at(9)]).addresses(), [9, 1, 2, 3].map(at));
+    assert_eq!(full.with_first_addresses([at(3)]).addresses(), [3, 1, 2, 4].map(at));
+}

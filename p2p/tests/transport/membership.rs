@@ -109,5 +109,6 @@ async fn only_the_device_that_a_ticket_names_is_told_the_words() {
     assert!(matches!(join(&other).await, Err(SearchError::Nobody)));
     let given = JoinCredentials { ticket: JoinTicket::new(secret(1), []), statements: Vec::new() };
     let welcome = async { guests.next().await.unwrap().welcome(given.clone()) };
-    assert_eq!(tokio::join!(join(&inviter), welcome).0.unwrap(), given);
+    let expected = JoinCredentials { ticket: JoinTicket::new(secret(1), [inviter.address.clone()]), ..given.clone() };
+    assert_eq!(tokio::join!(join(&inviter), welcome).0.unwrap(), expected);
 }

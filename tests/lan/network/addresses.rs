@@ -1,6 +1,6 @@
 //! Addresses and names: a device announces what can be reached, and uses all that it knows.
 
-use crate::testbed::home::{Home, HomeDevice, Segment, cluster, meet};
+use crate::testbed::home::{Home, HomeDevice, Namespace, Segment, cluster, meet};
 use rc_rig::wait::{PATIENCE, until};
 
 /// Answers one-shot questions for `nas.local` with the address in its argument, as Avahi does.
@@ -81,6 +81,43 @@ fn devices_with_link_local_addresses_only_find_each_other_by_multicast() {
     join_by_words(&laptop, &nas, "");
     laptop.start(&[]);
     meet(&[&nas, &laptop]);
+}
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn the_address_given_to_join_leads_to_a_node_behind_a_forwarded_port_also_after_a_restart() {
+    let home = Home::new();
+    let (lan, bridge, host) = (Segment::without_multicast(), Segment::open(), Namespace::router());
+    let [mut laptop, mut phone] = home.flat(&lan, ["laptop", "phone"]);
+    host.plug(&lan, "eth0", &["10.78.1.9/24"]);
+    host.plug(&bridge, "docker0", &["172.17.0.1/16"]);
+    host.nat("eth0", &[(4001, "172.17.0.2:4001")]);
+    let mut nas = home.device("nas");
+    nas.net.plug(&bridge, "eth0", &["172.17.0.2/16"]);
+    nas.net.gateway("172.17.0.1");
+    nas.start(&["--listen", "4001"]);
+
+    // The container cannot connect by itself.
+    for device in [&laptop, &phone] {
+        device.net.filter("input", "tcp flags syn / syn,ack drop");
+    }
+    join_by_words(&laptop, &nas, "--peer 10.78.1.9:4001");
+    phone.host.run(&format!("rc-node join {} --peer 10.78.1.9:4001", nas.node.ticket()));
+
+    for device in [&mut laptop, &mut phone] {
+        device.start(&[]);
+        device.linked_at("nas", "/10.78.1.9/tcp/4001");
+        // The version is saved together with the addresses, and an accepted task follows them to the disk.
+        until("it knows the addresses", PATIENCE, || {
+            device.row("nas")?["version"].as_str().map(drop).ok_or_else(String::new)
+        });
+        device.node.submit(&["echo"]);
+
+        device.node.kill();
+        device.start(&[]);
+        device.linked_at("nas", "/10.78.1.9/tcp/4001");
+        device.node.kill();
+    }
 }
 
 /// Restarts all devices, each with the address of the next one.

@@ -79,12 +79,17 @@ pub(crate) async fn credentials(
     args: &JoinArgs,
     method: JoinMethod,
 ) -> Result<JoinCredentials, CliError> {
+    let peers = config::multiaddrs("peer", &args.peers)
+        .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"));
     let DiscoveredInvitation { words, inviter, addresses } = match method {
         JoinMethod::Words(invitation) => invitation,
-        JoinMethod::Ticket(ticket) => return Ok(JoinCredentials { ticket, statements: Vec::new() }),
+        JoinMethod::Ticket(ticket) => {
+            // The ticket alone makes this device a member, so a mistyped address is no reason to fail.
+            let peers = peers.inspect_err(|error| ProgressReporter::stderr().notice(&error.what)).unwrap_or_default();
+            return Ok(JoinCredentials { ticket: ticket.with_first_addresses(peers), statements: Vec::new() });
+        }
     };
-    let peers = config::multiaddrs("peer", &args.peers)
-        .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
+    let peers = peers?;
     let keypair = identity::load_or_create(&paths.data_dir).map_err(|error| refused(error.into()))?;
     let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
