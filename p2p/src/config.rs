@@ -97,7 +97,8 @@ pub struct NetworkLimits {
     pub handshake_timeout: Duration,
     /// First pause before trying to reach a peer again; doubles up to [`NetworkLimits::redial_max`]. Default 0.2 s.
     pub redial_first: Duration,
-    /// Longest pause during the first 24 failures in a row. Default 5 s; after that, six times as long.
+    /// Longest pause during the first 24 failures in a row. Default 5 s; after that, six times as long. The id of
+    /// a member that has been unreachable for this long is looked up with Kademlia.
     pub redial_max: Duration,
     /// Pause before a peer that failed the membership proof is tried again. Default 10 min.
     pub foreign_pause: Duration,

@@ -41,7 +41,11 @@ use crate::{
         self,
         task::{LinkActivity, LinkEnded, LinkStopMode},
     },
-    reachability::{AddressSource, ReachabilityTable, bootstrap::BootstrapAddresses, renewals::ConnectionRenewals},
+    reachability::{
+        AddressSource, ReachabilityTable,
+        bootstrap::{BootstrapAddresses, without_peer},
+        renewals::ConnectionRenewals,
+    },
     relay,
 };
 
@@ -51,6 +55,7 @@ mod dials;
 mod discovered;
 mod gossiping;
 mod links;
+mod lookups;
 mod multicast;
 mod paths;
 mod streams;
@@ -282,6 +287,7 @@ impl EventLoop {
         self.listen(now);
         self.dial(now);
         self.maintain_paths(now);
+        self.update_directory();
         self.look_up(now);
         protocols::end_bootstrap(&mut self.swarm.behaviour_mut().kademlia);
         self.switch_mdns(now);
@@ -309,9 +315,15 @@ fn known_peers(me: PeerId, config: &NetworkConfig, now: Instant) -> Reachability
         reachability.expect(*peer, now);
 
         // A loopback address was only saved if its peer runs on this host.
-        let numeric = saved.iter().filter_map(|address| addresses::usable(address, Loopback::Allow));
-        let names = saved.iter().filter(|address| addresses::is_name(address)).cloned();
-        for address in numeric.chain(names) {
+        let usable = saved.iter().filter_map(|address| {
+            if addresses::is_name(address) {
+                Some(without_peer(address))
+            } else {
+                addresses::usable(address, Loopback::Allow)
+            }
+        });
+        // The most useful address is learned last, which puts it in front.
+        for address in usable.rev() {
             reachability.learn(*peer, address, AddressSource::Saved, now);
         }
     }

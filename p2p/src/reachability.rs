@@ -1,6 +1,7 @@
 //! Tracks where peers can be reached, when to retry them, and what a failed attempt proves. No I/O and no clock.
 //!
 //! An address is *proven* when this run has connected to the peer through it, or the peer connected from its host.
+//! It stops being proven when the peer no longer reports it, or when it has failed and another address has worked.
 //! After a loss only the proven addresses are tried at first: if the host at each of them refuses the connection, the
 //! peer's process is gone, which is known within milliseconds. A stale address that merely times out can neither
 //! delay nor distort that verdict ([`ReconnectVerdict`]).
@@ -9,7 +10,7 @@
 //! addresses are still tried periodically.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -19,9 +20,11 @@ use crate::config::NetworkLimits;
 use crate::relay;
 
 pub(crate) mod bootstrap;
+mod missing;
 pub(crate) mod outcome;
 mod pace;
 mod peer;
+mod peer_addresses;
 pub(crate) mod renewals;
 #[cfg(test)]
 mod tests;
@@ -54,8 +57,6 @@ pub(crate) enum AddressSource {
     Sighting,
     /// Reported by another member; possibly long out of date.
     Hearsay,
-    /// Reported by the peer itself on a connection from the same host.
-    Proven,
 }
 
 /// The result of the attempts to reach a lost peer.
@@ -80,11 +81,22 @@ pub(crate) struct ReachabilityTable {
     limits: NetworkLimits,
     peers: BTreeMap<PeerId, KnownPeer>,
     window: DialWindow,
+    /// The peers whose addresses have changed since [`Self::take_updated`].
+    updated: BTreeSet<PeerId>,
+    /// When the id of a missing member was last looked up.
+    last_lookup: Option<Instant>,
 }
 
 impl ReachabilityTable {
     pub(crate) fn new(me: PeerId, limits: NetworkLimits) -> Self {
-        Self { me, limits, peers: BTreeMap::new(), window: DialWindow::default() }
+        Self {
+            me,
+            limits,
+            peers: BTreeMap::new(),
+            window: DialWindow::default(),
+            updated: BTreeSet::new(),
+            last_lookup: None,
+        }
     }
 
     /// Marks a peer that the caller knows. The outcome of its attempts is reported, and it is forgotten only when the
@@ -95,7 +107,7 @@ impl ReachabilityTable {
         }
     }
 
-    /// Adds an address. Returns true if it is new.
+    /// Adds an address, in front of the other unproven ones. Returns true if it is new.
     pub(crate) fn learn(&mut self, peer: PeerId, address: Multiaddr, source: AddressSource, now: Instant) -> bool {
         let addresses_max = self.limits.addresses_per_peer_max;
         let stagger = if self.me > peer && source != AddressSource::Saved { STAGGER } else { Duration::ZERO };
@@ -103,15 +115,22 @@ impl ReachabilityTable {
             return false;
         };
 
-        let is_new = entry.add(address, source, addresses_max);
+        let is_new = entry.addresses.add(address, addresses_max);
         // A peer that was just seen is dialled soon, even if its address was known.
         let is_worth_a_dial = match source {
             AddressSource::Saved => false,
             AddressSource::Sighting => true,
-            AddressSource::Hearsay | AddressSource::Proven => is_new,
+            AddressSource::Hearsay => is_new,
         };
         if is_worth_a_dial {
             entry.bring_forward(now + stagger);
+        }
+        if is_new {
+            if matches!(entry.state, DialState::Dialing(_)) {
+                // The running attempt lacks this address, so a long pause must not follow it.
+                entry.failures = entry.failures.min(1);
+            }
+            self.updated.insert(peer);
         }
         if source == AddressSource::Sighting {
             self.prefer(&peer);
@@ -124,13 +143,31 @@ impl ReachabilityTable {
         self.peers.iter().filter(|(_, peer)| peer.expected).map(|(id, _)| *id)
     }
 
+    /// Takes the addresses on which a connected peer says it listens. `from` is the remote address of the connection.
+    pub(crate) fn take_claim(&mut self, peer: PeerId, claimed: &[Multiaddr], from: &Multiaddr, now: Instant) {
+        let addresses_max = self.limits.addresses_per_peer_max;
+        let Some(entry) = self.entry(peer, now) else { return };
+        let former = entry.addresses.all();
+        entry.addresses.take_claim(claimed, from, addresses_max);
+        if entry.addresses.all().iter().any(|address| !former.contains(address)) {
+            // A relayed peer may be reachable directly now.
+            entry.bring_forward(now);
+        }
+        self.updated.insert(peer);
+    }
+
+    /// The peers whose addresses may have changed since the last call.
+    pub(crate) fn take_updated(&mut self) -> BTreeSet<PeerId> {
+        std::mem::take(&mut self.updated)
+    }
+
     pub(crate) fn knows(&self, peer: &PeerId) -> bool {
         self.peers.contains_key(peer)
     }
 
     /// The peer's addresses, most useful first.
     pub(crate) fn addresses(&self, peer: &PeerId) -> Vec<Multiaddr> {
-        self.peers.get(peer).map(KnownPeer::addresses).unwrap_or_default()
+        self.peers.get(peer).map(|peer| peer.addresses.all()).unwrap_or_default()
     }
 
     /// The peer's addresses, if they have changed since the last call.
@@ -145,11 +182,16 @@ impl ReachabilityTable {
             self.window.connected(known, dialled.is_some(), now);
         }
         if let Some(entry) = self.entry(peer, now) {
+            if matches!(entry.state, DialState::Dialing(DialRound::Rest { .. })) && dialled.is_some() {
+                // The proven addresses have failed, although the peer is there.
+                entry.addresses.clear_proven();
+            }
             entry.state = DialState::Connected;
             entry.relay = None;
             entry.is_relayed = false;
             if let Some(address) = dialled {
-                entry.add(address, AddressSource::Proven, addresses_max);
+                entry.addresses.prove(address, addresses_max);
+                self.updated.insert(peer);
             }
         }
     }
@@ -186,6 +228,7 @@ impl ReachabilityTable {
             entry.failures = 0;
             entry.hang_ups = 0;
             entry.reported = None;
+            entry.lookups = None;
         }
     }
 
@@ -278,12 +321,13 @@ impl ReachabilityTable {
         let verdict = match outcome {
             DialFailure::NotAMember => {
                 peer.state = DialState::Quarantined { until: now + self.limits.foreign_pause };
-                peer.clear_proven();
+                peer.addresses.clear_proven();
                 Some(ReconnectVerdict::Unreachable)
             }
             // The address belongs to another device now. The round is repeated without it.
             DialFailure::OtherPeer(address) => {
-                peer.remove(address);
+                peer.addresses.remove(address);
+                self.updated.insert(id);
                 peer.state = DialState::Waiting { until: now, round };
                 return None;
             }

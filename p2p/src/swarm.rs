@@ -50,6 +50,16 @@ const PORT_PAUSE: Duration = Duration::from_millis(100);
 /// # Errors
 /// When the node cannot listen anywhere, or another program uses one of its ports; nothing is left running then.
 pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceiver), StartError> {
+    let (queries, relay_queries) = relay::channel();
+    start_with_relays(config, queries, relay_queries).await
+}
+
+/// Like [`start`], with the channel through which relays and lists of members reach the event loop.
+pub(crate) async fn start_with_relays(
+    config: NetworkConfig,
+    queries: relay::RelayQuerySender,
+    relay_queries: mpsc::Receiver<relay::RelayQuery>,
+) -> Result<(NetworkClient, EventReceiver), StartError> {
     let limits = &config.limits;
     if limits.frame_bytes_max > u32::MAX as usize {
         return Err(StartError::Limits("the largest frame must be below 4 GiB".to_owned()));
@@ -60,7 +70,6 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let membership = LocalMembership::new(&config.secret, me, revoked, limits.revoked_max);
     let membership = Arc::new(membership.with_statements(config.statements.clone(), config.promised));
 
-    let (queries, relay_queries) = relay::channel();
     let (relay_transport, arrivals) = relay::transport::RelayTransport::new(queries.clone());
     let relays = relay::server::RelayServer::new(me, queries, arrivals);
     let paths = Arc::new(LocalPaths::default());

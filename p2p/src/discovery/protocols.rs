@@ -3,7 +3,7 @@
 use std::{io, num::NonZeroUsize, time::Duration};
 
 use libp2p::{
-    PeerId, StreamProtocol, identify,
+    Multiaddr, PeerId, StreamProtocol, identify,
     identity::Keypair,
     kad::{self, store::MemoryStore},
     mdns,
@@ -78,6 +78,29 @@ pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviou
     behaviour
 }
 
+/// Replaces the addresses of a member in Kademlia's table. A member without addresses leaves the table.
+pub(crate) fn set_addresses(kademlia: &mut KademliaBehaviour, peer: PeerId, addresses: &[Multiaddr]) {
+    let listed = listed_addresses(kademlia, peer);
+    // Adding comes first, because the member leaves the table with its last address.
+    for address in addresses.iter().filter(|address| !listed.contains(address)) {
+        kademlia.add_address(&peer, address.clone());
+    }
+    for address in listed.iter().filter(|address| !addresses.contains(address)) {
+        kademlia.remove_address(&peer, address);
+    }
+}
+
+/// The addresses of a member in Kademlia's table, without the member's id that Kademlia appends.
+fn listed_addresses(kademlia: &mut KademliaBehaviour, peer: PeerId) -> Vec<Multiaddr> {
+    let Some(bucket) = kademlia.kbucket(peer) else { return Vec::new() };
+    let Some(entry) = bucket.iter().find(|entry| *entry.node.key.preimage() == peer) else { return Vec::new() };
+    let mut addresses: Vec<_> = entry.node.value.iter().cloned().collect();
+    for address in &mut addresses {
+        address.pop();
+    }
+    addresses
+}
+
 /// Ends the lookups that Kademlia starts by itself while it knows fewer than twenty members; no setting prevents them.
 /// These lookups would send hundreds of requests, and dial without a rate limit.
 pub(crate) fn end_bootstrap(kademlia: &mut KademliaBehaviour) {
@@ -123,6 +146,20 @@ pub(crate) fn mdns(me: PeerId, families: Libp2pFamilies, limits: &NetworkLimits)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kademlia_lists_exactly_the_addresses_that_it_was_last_given() {
+        let mut kademlia = kademlia(PeerId::random(), StreamProtocol::new("/kad"));
+        let peer = PeerId::random();
+        let at = |port: &u16| format!("/ip4/192.0.2.1/tcp/{port}").parse().unwrap();
+        kademlia.add_address(&peer, crate::relay::address(PeerId::random()));
+
+        for ports in [&[1, 2][..], &[2, 3], &[4], &[]] {
+            let addresses: Vec<Multiaddr> = ports.iter().map(at).collect();
+            set_addresses(&mut kademlia, peer, &addresses);
+            assert_eq!(listed_addresses(&mut kademlia, peer), addresses);
+        }
+    }
 
     #[test]
     fn versions_are_told_apart_and_other_texts_are_ignored() {

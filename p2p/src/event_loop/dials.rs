@@ -62,19 +62,13 @@ impl EventLoop {
 
     pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let mut outcome = DialFailure::from(error);
-        let outsider = dialled_outsider(error);
-        if let Some(outsider) = outsider {
-            self.shared.record_outsider(outsider);
-        }
         tracing::debug!(?peer, ?outcome, %error, "could not connect");
 
-        if outcome == DialFailure::NotAMember && outsider.is_some_and(|peer| self.membership.is_refused(&peer)) {
-            // The handshake fails with `NotAMember` whichever side refuses the other. Here this node has refused the
-            // peer, which must not be reported as if the peer had rejected this node.
-            outcome = DialFailure::Unreachable;
-        }
-        if outcome == DialFailure::NotAMember {
-            count(&self.shared.counters.not_members);
+        if let Some((outsider, address)) = dialled_outsider(error) {
+            self.shared.record_outsider(outsider);
+            if outcome == DialFailure::NotAMember {
+                outcome = self.on_outsider(peer, outsider, address);
+            }
         }
 
         self.path_failed(error, &outcome, now);
@@ -92,6 +86,23 @@ impl EventLoop {
         }
     }
 
+    /// Interprets a failed membership proof. `outsider` has answered at `address`, where this node looked for `wanted`.
+    fn on_outsider(&self, wanted: Option<PeerId>, outsider: PeerId, address: Multiaddr) -> DialFailure {
+        // The handshake fails in the same way whichever side refuses the other. If this node has refused the outsider,
+        // that must not be reported as if the outsider had rejected this node.
+        let is_refused_here = self.membership.is_refused(&outsider);
+        if !is_refused_here {
+            count(&self.shared.counters.not_members);
+        }
+
+        match wanted {
+            // The member has moved, and must not be quarantined for the device that has its former address.
+            Some(wanted) if wanted != outsider => DialFailure::OtherPeer(address),
+            _ if is_refused_here => DialFailure::Unreachable,
+            _ => DialFailure::NotAMember,
+        }
+    }
+
     fn on_peer_failed(&mut self, peer: PeerId, outcome: &DialFailure, now: Instant) {
         if *outcome == DialFailure::NotAMember
             && let Some(address) = self.reachability.addresses(&peer).into_iter().next()
@@ -103,6 +114,10 @@ impl EventLoop {
             Some(ReconnectVerdict::Refused) => self.report([NetworkEvent::Refused { peer }]),
             Some(ReconnectVerdict::Unreachable) => self.report([NetworkEvent::Unreachable { peer }]),
             None => {}
+        }
+
+        if self.links.len() > 0 && self.reachability.take_lookup(&peer, now) {
+            self.look_up_id(peer);
         }
     }
 

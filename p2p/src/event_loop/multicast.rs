@@ -102,7 +102,8 @@ impl EventLoop {
         };
         drop(state);
 
-        for address in new_addresses {
+        // The address that was announced first is learned last, which puts it in front.
+        for address in new_addresses.into_iter().rev() {
             self.on_sighting(peer, &address, now);
         }
     }

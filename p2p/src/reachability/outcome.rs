@@ -7,6 +7,7 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, TransportError, core::upgrade::NegotiationError, swarm::DialError};
 
+use super::bootstrap::without_peer;
 use crate::membership::AdmissionError;
 use crate::relay;
 
@@ -33,7 +34,7 @@ impl From<&DialError> for DialFailure {
     fn from(error: &DialError) -> Self {
         match error {
             DialError::LocalPeerId { address } | DialError::WrongPeerId { address, .. } => {
-                Self::OtherPeer(super::bootstrap::without_peer(address))
+                Self::OtherPeer(without_peer(address))
             }
             DialError::Transport(attempts) => classify_attempts(attempts),
             DialError::NoAddresses
@@ -71,10 +72,10 @@ fn cause(error: &TransportError<io::Error>) -> Option<&io::Error> {
     }
 }
 
-/// The peer that a failed attempt reached and that is not in this cluster.
-pub(crate) fn dialled_outsider(error: &DialError) -> Option<PeerId> {
+/// The peer that a failed attempt reached and that is not in this cluster, and the address at which it answered.
+pub(crate) fn dialled_outsider(error: &DialError) -> Option<(PeerId, Multiaddr)> {
     let DialError::Transport(attempts) = error else { return None };
-    attempts.iter().find_map(|(_, error)| outsider(cause(error)?))
+    attempts.iter().find_map(|(address, error)| Some((outsider(cause(error)?)?, without_peer(address))))
 }
 
 /// The peer whose membership proof failed, if an error in the chain says so.

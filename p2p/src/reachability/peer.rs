@@ -4,9 +4,10 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 
+use super::ReconnectVerdict;
+use super::missing::LookupBackoff;
 use super::pace::DialUrgency;
-use super::{AddressSource, ReconnectVerdict};
-use crate::discovery::addresses;
+use super::peer_addresses::PeerAddresses;
 
 /// The addresses that an attempt tries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +37,6 @@ pub(super) enum DialState {
     },
 }
 
-struct KnownAddress {
-    address: Multiaddr,
-    proven: bool,
-}
-
 /// A member through which a peer can be dialled.
 #[derive(Clone, Copy)]
 pub(super) struct RelayRoute {
@@ -49,8 +45,7 @@ pub(super) struct RelayRoute {
 }
 
 pub(super) struct KnownPeer {
-    /// Proven addresses first, the latest of them at the front.
-    addresses: Vec<KnownAddress>,
+    pub(super) addresses: PeerAddresses,
     /// The caller knows the peer, from an earlier run or from a link, and is told the verdicts about it.
     pub(super) expected: bool,
     /// The peer has had a link since this node started.
@@ -68,6 +63,8 @@ pub(super) struct KnownPeer {
     pub(super) relay: Option<RelayRoute>,
     /// The peer is connected, but only through a relay.
     pub(super) is_relayed: bool,
+    /// The timing of the lookups of its id, from the first failed round until the next link.
+    pub(super) lookups: Option<LookupBackoff>,
     /// The addresses last reported to the caller.
     reported_addresses: Vec<Multiaddr>,
 }
@@ -76,7 +73,7 @@ impl KnownPeer {
     pub(super) fn new(first_try: Instant) -> Self {
         let state = DialState::Waiting { until: first_try, round: DialRound::First };
         Self {
-            addresses: Vec::new(),
+            addresses: PeerAddresses::default(),
             expected: false,
             was_linked: false,
             state,
@@ -87,6 +84,7 @@ impl KnownPeer {
             reported: None,
             relay: None,
             is_relayed: false,
+            lookups: None,
             reported_addresses: Vec::new(),
         }
     }
@@ -95,49 +93,9 @@ impl KnownPeer {
         matches!(self.state, DialState::Quarantined { .. })
     }
 
-    /// Adds an address, keeping at most `max`. Returns true if the address is new.
-    pub(super) fn add(&mut self, address: Multiaddr, source: AddressSource, max: usize) -> bool {
-        let proven = source == AddressSource::Proven;
-        let existing = self.addresses.iter().position(|known| known.address == address);
-        match existing {
-            Some(index) if !proven || self.addresses[index].proven => return false,
-            Some(index) => {
-                // A known address has just been proven. It is inserted again below, at the front.
-                self.addresses.remove(index);
-            }
-            None if self.addresses.len() >= max => {
-                // Replaces the last address, which is the least useful. A proven address is only replaced by a proven
-                // one.
-                if !proven && self.addresses.last().is_none_or(|last| last.proven) {
-                    return false;
-                }
-                self.addresses.pop();
-            }
-            None => {}
-        }
-
-        let index = if proven { 0 } else { self.addresses.iter().take_while(|known| known.proven).count() };
-        self.addresses.insert(index, KnownAddress { address, proven });
-        existing.is_none()
-    }
-
-    pub(super) fn remove(&mut self, address: &Multiaddr) {
-        self.addresses.retain(|known| known.address != *address);
-    }
-
-    pub(super) fn clear_proven(&mut self) {
-        for known in &mut self.addresses {
-            known.proven = false;
-        }
-    }
-
-    pub(super) fn addresses(&self) -> Vec<Multiaddr> {
-        self.addresses.iter().map(|known| known.address.clone()).collect()
-    }
-
     /// The addresses, if they differ from those last reported.
     pub(super) fn changed_addresses(&mut self) -> Option<Vec<Multiaddr>> {
-        let addresses = self.addresses();
+        let addresses = self.addresses.all();
         if addresses == self.reported_addresses {
             return None;
         }
@@ -147,20 +105,12 @@ impl KnownPeer {
 
     /// The addresses to dial in this round.
     pub(super) fn choose(&self, round: DialRound) -> Vec<Multiaddr> {
-        let any_proven = self.addresses.iter().any(|known| known.proven);
-        let in_round = self.addresses.iter().filter(|known| match round {
-            DialRound::Best => true,
-            DialRound::First => known.proven || !any_proven,
-            DialRound::Rest { .. } => !known.proven,
-        });
-        let chosen = in_round.map(|known| known.address.clone());
-        if round != DialRound::Best {
-            return chosen.collect();
+        match round {
+            DialRound::Best => self.addresses.best().into_iter().collect(),
+            DialRound::First if self.addresses.proven().is_empty() => self.addresses.all(),
+            DialRound::First => self.addresses.proven().to_vec(),
+            DialRound::Rest { .. } => self.addresses.unproven().to_vec(),
         }
-
-        // Among equals, `max_by_key` returns the last address. `add` puts new addresses in front, so the last one was
-        // learned first. That is the right choice, because peers list their most useful address first.
-        chosen.max_by_key(addresses::preference).into_iter().collect()
     }
 
     /// Whether the peer has several addresses, and none has been tried.
@@ -180,8 +130,7 @@ impl KnownPeer {
 
     /// Returns whether the first round left addresses to try.
     pub(super) fn has_rest(&self) -> bool {
-        let proven = self.addresses.iter().filter(|known| known.proven).count();
-        proven > 0 && proven < self.addresses.len()
+        !self.addresses.proven().is_empty() && !self.addresses.unproven().is_empty()
     }
 
     /// Brings the next attempt forward.

@@ -195,3 +195,67 @@ fn a_peer_without_an_address_is_tried_through_others_at_once() {
     reach.lost(peer, true, now);
     assert_eq!(tried(&mut reach, now), Some(vec![relay::address(via)]), "and again when the connection is lost");
 }
+
+#[test]
+fn a_peer_that_has_moved_often_is_reached_at_each_new_address_and_only_that_one_proves_its_end() {
+    let (mut reach, peer, now) = lost_peer();
+    for n in 3..30 {
+        assert!(reach.learn(peer, address(n), AddressSource::Sighting, now));
+        tried(&mut reach, now);
+        reach.failed(peer, &DialFailure::Unreachable, now);
+        assert_eq!(tried(&mut reach, now).unwrap()[0], address(n));
+
+        reach.connected(peer, Some(address(n)), now);
+        reach.linked(peer);
+        reach.lost(peer, true, now);
+    }
+    assert_eq!(tried(&mut reach, now), Some(vec![address(29)]));
+}
+
+#[test]
+fn an_address_that_is_learned_during_an_attempt_does_not_wait_for_a_long_pause() {
+    let (mut reach, peer, mut now) = table();
+    reach.expect(peer, now);
+    for _ in 0..SLOW_AFTER_FAILURES + 2 {
+        reach.failed(peer, &DialFailure::Unreachable, now);
+        now = reach.deadline().unwrap();
+        assert!(reach.poll(now).is_some());
+    }
+
+    reach.learn(peer, address(1), AddressSource::Hearsay, now);
+    reach.failed(peer, &DialFailure::Unreachable, now);
+    assert_eq!(tried(&mut reach, now + Duration::from_secs(1)), Some(vec![address(1)]));
+}
+
+#[test]
+fn every_change_of_addresses_is_announced_once() {
+    let (mut reach, peer, now) = table();
+    let changes: [&dyn Fn(&mut ReachabilityTable); 4] = [
+        &|reach| assert!(reach.learn(peer, address(1), AddressSource::Saved, now)),
+        &|reach| {
+            tried(reach, now);
+            reach.failed(peer, &DialFailure::OtherPeer(address(1)), now);
+        },
+        &|reach| reach.connected(peer, Some(address(2)), now),
+        &|reach| reach.take_claim(peer, &[address(3)], &address(3), now),
+    ];
+    for change in changes {
+        change(&mut reach);
+        assert_eq!(reach.take_updated(), [peer].into());
+        assert!(reach.take_updated().is_empty());
+    }
+}
+
+#[test]
+fn a_missing_member_is_looked_up_ever_more_rarely() {
+    let (mut reach, peer, start) = lost_peer();
+    let mut minutes = Vec::new();
+    while let Some(now) = reach.deadline().filter(|now| *now < start + Duration::from_hours(3)) {
+        tried(&mut reach, now);
+        reach.failed(peer, &DialFailure::Unreachable, now);
+        if reach.take_lookup(&peer, now) {
+            minutes.push((now - start).as_secs() / 60);
+        }
+    }
+    assert_eq!(minutes, [0, 0, 2, 7, 29, 89, 149]);
+}

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use crate::support::{config, node, node_with, secret, start, until};
+use crate::support::{config, eventually, node, node_with, pair, secret, start, until};
 use rc_p2p::{Multiaddr, NetworkEvent, PeerId, identity};
 use rc_rig::pace::Pace;
 use tokio::time::Instant;
@@ -206,4 +206,20 @@ async fn a_taken_port_is_an_error_that_names_it() {
     config.listen = vec![address.clone()];
     let error = rc_p2p::start(config).await.err();
     assert!(matches!(&error, Some(rc_p2p::StartError::AddressInUse(taken)) if *taken == address), "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_cluster_at_the_former_address_of_a_member_does_not_hide_the_member() {
+    let (neighbour, moved) = pair().await;
+    let outsider = start(config(secret(2))).await;
+    let mut seeker = node_with(&[], |config| {
+        config.known = vec![(moved.id(), vec![outsider.address.clone()])];
+        // The member cannot connect by itself.
+        config.limits.pending_inbound_max = 0;
+    })
+    .await;
+    eventually("the outsider is met", async || seeker.client.stats().not_members > 0).await;
+
+    seeker.client.dial(neighbour.address.clone()).unwrap();
+    seeker.up_with(moved.id()).await;
 }

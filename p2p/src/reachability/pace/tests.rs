@@ -162,10 +162,11 @@ fn the_first_attempt_costs_one_handshake_and_its_failure_proves_nothing() {
     let (ids, now) = (even_ids(20), Instant::now());
     let mut table = restarted(ids[0], &ids, now);
     ids[2..].iter().for_each(|peer| link(&mut table, *peer, now));
-    for other in ["/ip6/fe80::1/tcp/4001", "/ip4/192.0.2.2/tcp/4001"] {
+    for other in ["/ip4/192.0.2.2/tcp/4001", "/ip6/fe80::1/tcp/4001"] {
         table.learn(ids[1], other.parse().unwrap(), AddressSource::Saved, now);
     }
-    assert_eq!(table.poll(now).unwrap().addresses, [address()]);
+    let latest_ipv4: Multiaddr = "/ip4/192.0.2.2/tcp/4001".parse().unwrap();
+    assert_eq!(table.poll(now).unwrap().addresses, [latest_ipv4]);
     assert_eq!(table.failed(ids[1], &DialFailure::Refused, now), None);
     assert_eq!(table.poll(now).unwrap().addresses.len(), 3);
 }
