@@ -25,7 +25,7 @@ use crate::{
     exchange,
     membership::{JoinRequests, LocalMembership},
     relay::{self, PeerPredicate},
-    stats::{NetworkCounters, NetworkStats},
+    stats::{NetworkCounters, NetworkStats, SlowHandshake},
 };
 
 /// Limit on the stream requests in the network task's command queue.
@@ -49,6 +49,8 @@ pub(crate) struct NetworkShared {
     pub(crate) counters: NetworkCounters,
     pub(crate) paths: Arc<LocalPaths>,
     pub(crate) multicast: RwLock<MulticastState>,
+    /// The last slow handshake, until the caller takes it.
+    pub(crate) slow_handshake: RwLock<Option<SlowHandshake>>,
     /// The addresses of nodes that rejected this node. Any new link clears them.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
     /// The peers with which the membership proof failed, whichever side dialled. A link to a peer removes its entry.
@@ -67,6 +69,7 @@ impl NetworkShared {
             links: RwLock::default(),
             counters: NetworkCounters::default(),
             multicast: RwLock::new(multicast),
+            slow_handshake: RwLock::default(),
             rejected_by: RwLock::default(),
             outsiders: RwLock::default(),
             versions: RwLock::default(),
@@ -302,6 +305,14 @@ impl NetworkClient {
     #[must_use]
     pub fn version(&self, peer: &PeerId) -> Option<String> {
         unpoisoned(self.shared.versions.read()).get(peer).cloned()
+    }
+
+    /// The last slow handshake since the previous call. It is recorded before the [`NetworkEvent::Up`](crate::NetworkEvent::Up)
+    /// of its link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_slow_handshake(&self) -> Option<SlowHandshake> {
+        unpoisoned(self.shared.slow_handshake.write()).take()
     }
 
     /// The remote address of a linked peer; `None` without a link, or if another member relays it.

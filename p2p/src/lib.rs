@@ -80,6 +80,6 @@ pub use membership::{
 };
 pub use paths::resolver::look_up_host;
 pub use rc_membership as statements;
-pub use stats::{NetworkStats, PeerStats};
+pub use stats::{NetworkStats, PeerStats, SlowHandshake};
 pub use swarm::start;
 pub use ticket::{JoinTicket, TICKET_ADDRESSES_MAX, TicketError, WordsTicket};

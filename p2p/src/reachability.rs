@@ -30,6 +30,7 @@ pub(crate) mod renewals;
 mod tests;
 
 pub(crate) use outcome::DialFailure;
+pub(crate) use pace::SLOW as SLOW_HANDSHAKE;
 use pace::{DialUrgency, DialWindow};
 use peer::{DialRound, DialState, KnownPeer, RelayRoute};
 

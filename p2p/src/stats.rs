@@ -67,3 +67,14 @@ impl NetworkCounters {
 pub(crate) fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Relaxed);
 }
+
+/// A handshake that took so long that the network or the devices are probably overloaded.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlowHandshake {
+    /// The time from the first packet to a usable connection.
+    pub took: std::time::Duration,
+    /// The other devices that this node had found by then, whether or not they were connected.
+    pub devices: usize,
+}

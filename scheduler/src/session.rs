@@ -49,6 +49,8 @@ pub(crate) struct PeerSessions {
     ring: NeighbourRing,
     /// The recent round trips of heartbeats, smoothed over all peers.
     lag: TimeSpan,
+    /// A handshake was slow while the transport saw a large cluster, and the lag has been unusual ever since.
+    has_met_crowd: bool,
 }
 
 impl PeerSessions {
@@ -68,6 +70,7 @@ impl PeerSessions {
             answers: Vec::new(),
             ring: NeighbourRing::default(),
             lag: TimeSpan::ZERO,
+            has_met_crowd: false,
         }
     }
 

@@ -12,9 +12,10 @@ use super::{DialPurpose, EventLoop};
 use crate::behaviour::NodeBehaviourEvent;
 use crate::event::NetworkEvent;
 use crate::link::table::Direction;
-use crate::stats::count;
+use crate::locks::unpoisoned;
+use crate::stats::{SlowHandshake, count};
 use crate::{
-    reachability::{bootstrap::without_peer, outcome},
+    reachability::{SLOW_HANDSHAKE, bootstrap::without_peer, outcome},
     relay,
 };
 
@@ -108,6 +109,10 @@ impl EventLoop {
         }
         if endpoint.is_listener() {
             self.reachability.accepted(handshake_time, now);
+        }
+        if handshake_time > SLOW_HANDSHAKE {
+            let slow = SlowHandshake { took: handshake_time, devices: self.reachability.candidates() };
+            *unpoisoned(self.shared.slow_handshake.write()) = Some(slow);
         }
 
         let direction = if endpoint.is_listener() { Direction::Inbound } else { Direction::Outbound };

@@ -21,7 +21,7 @@ use crate::transport::deadline::CROWDED_TIMEOUT_FACTOR;
 const FAST: Duration = Duration::from_millis(200);
 /// An attempt that takes longer halves the window when it ends. Unless the network is congested, an attempt also gives up
 /// its place in the window after this time: its host may be off, and must not hold up the dials to others.
-const SLOW: Duration = Duration::from_millis(750);
+pub(crate) const SLOW: Duration = Duration::from_millis(750);
 const WINDOW_FIRST: usize = 2;
 /// After a slow handshake, the network counts as congested for this long.
 const CONGESTION_TIME: Duration = Duration::from_secs(6);
@@ -125,6 +125,11 @@ impl ReachabilityTable {
     pub(crate) fn is_large(&self) -> bool {
         let mut candidates = self.peers.values().filter(|peer| !peer.is_quarantined());
         candidates.nth(DIALS_MAX).is_some()
+    }
+
+    /// The number of peers, connected or not, without the devices of other clusters.
+    pub(crate) fn candidates(&self) -> usize {
+        self.peers.values().filter(|peer| !peer.is_quarantined()).count()
     }
 
     /// Whether a silent link is more likely to be slow than broken, so that a new connection would only add load.

@@ -62,7 +62,15 @@ mutations! {
     }
 
     "slow echoes give peers no more time" breaks "19d" in Scene("slow-crowd") => {
-        "session/lag.rs": "if self.by_id.len() < CROWD_PEERS {" => "if MUTANT || self.by_id.len() < CROWD_PEERS {";
+        "session/lag.rs": "if self.by_id.len() < CROWD_PEERS &&" => "if MUTANT || self.by_id.len() < CROWD_PEERS &&";
+    }
+
+    "slow handshakes give peers no more time" breaks "19d" in Scene("slow-start") => {
+        "session/lag.rs": "self.peers.sample_lag(took);" => "if !MUTANT { self.peers.sample_lag(took); }";
+    }
+
+    "only members that have greeted make a crowd" breaks "19d" in Scene("slow-start") => {
+        "session/lag.rs": "|= devices >= CROWD_PEERS;" => "|= !MUTANT && devices >= CROWD_PEERS;";
     }
 
     "slow echoes do not excuse a late timer" breaks "19d" in Scene("slow-crowd") => {

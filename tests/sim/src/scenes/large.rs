@@ -114,18 +114,41 @@ pub(super) fn power_returns(seed: u64) -> Scenario {
 /// device also stalls for some seconds.
 pub(super) fn overload(seed: u64) -> Scenario {
     let (mut scenario, ..) = one_task(seed, 18, FaultClass::Latency, SECOND);
-    let count = scenario.devices.len();
     put(&mut scenario, CALM_BEFORE + 26 * SECOND, InjectedFault::Freeze(0));
     put(&mut scenario, CALM_BEFORE + 31 * SECOND, InjectedFault::Wake(0));
 
     let mut at = CALM_BEFORE;
     for delay in [1, 2, 4, 8, 8, 0] {
-        for (from, to) in (0..count * count).map(|pair| (pair / count, pair % count)).filter(|(from, to)| from != to) {
-            put(&mut scenario, at, InjectedFault::Latency(from, to, delay * SECOND));
-        }
+        delay_all(&mut scenario, at, delay * SECOND);
         at += 8 * SECOND;
     }
     scenario.scripts.values_mut().for_each(|script| script.at = at + 10 * SECOND);
     scenario.seconds = at / SECOND + 20;
     scenario
+}
+
+/// Every link is slower than the time after which a silent device is lost, already when the devices first meet. Two
+/// devices meet long before the rest, so they may not know how large the cluster is.
+pub(super) fn overloaded_start(seed: u64) -> Scenario {
+    let (mut scenario, ..) = one_task(seed, 18, FaultClass::Latency, SECOND);
+    for (at, fault) in &mut scenario.faults {
+        if matches!(fault, InjectedFault::Boot(2..)) {
+            *at += 20 * SECOND;
+        }
+    }
+
+    let end = CALM_BEFORE + 40 * SECOND;
+    delay_all(&mut scenario, 0, 6 * SECOND);
+    delay_all(&mut scenario, end, 0);
+
+    scenario.scripts.values_mut().for_each(|script| script.at = end + 15 * SECOND);
+    scenario.seconds = end / SECOND + 20;
+    scenario
+}
+
+fn delay_all(scenario: &mut Scenario, at: TrueMicros, delay: TrueMicros) {
+    let count = scenario.devices.len();
+    for (from, to) in (0..count * count).map(|pair| (pair / count, pair % count)).filter(|(from, to)| from != to) {
+        put(scenario, at, InjectedFault::Latency(from, to, delay));
+    }
 }

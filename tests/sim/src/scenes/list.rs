@@ -295,6 +295,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "readings-among-many", about: "in a large cluster, another device is idle", draw: large::readings },
     Scene { name: "all-look-idle", about: "in a large cluster, all devices become busy", draw: large::all_look_idle },
     Scene { name: "slow-crowd", about: "all messages of a large cluster become slow", draw: large::overload },
+    Scene { name: "slow-start", about: "a large cluster is slow from its start", draw: large::overloaded_start },
     Scene { name: "power-returns", about: "a large cluster starts after a power cut", draw: large::power_returns },
     Scene {
         name: "a-device-is-reclaimed",

@@ -5,10 +5,14 @@ use super::SimWorld;
 use super::event::SimEvent;
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::digest;
-use rc_scheduler::{PeerMessage, SchedulerInput, wire};
+use rc_scheduler::{PeerMessage, SchedulerInput, TimeSpan, wire};
 
 /// Maximum number of hellos in one direction in one second; more of them are a loop.
 const HELLOS_A_SECOND: u32 = 60;
+/// The node's transport reports a handshake that takes longer.
+const SLOW_HANDSHAKE: TrueMicros = 750 * MS;
+/// The node's transport takes a cluster with more devices for a crowd.
+const CROWD_DEVICES: usize = 17;
 
 impl SimWorld {
     pub(crate) fn send(&mut self, from: usize, to: usize, message: PeerMessage) {
@@ -122,7 +126,24 @@ impl SimWorld {
         if !self.greet(device, peer, link) {
             return;
         }
+        self.report_handshake(device, peer);
         self.feed(device, SchedulerInput::PeerUp(id));
+    }
+
+    /// A handshake takes at least one round trip, and discovery has found all devices before it ends.
+    fn report_handshake(&mut self, device: usize, peer: usize) {
+        let took = self.slow_round_trip(device, peer) / 2;
+        let others = self.n() - 1;
+        if took > SLOW_HANDSHAKE
+            && let Some(core) = &mut self.devices[device].core
+        {
+            core.note_slow_handshake(TimeSpan(took), others);
+        }
+    }
+
+    /// The longest time that slow paths add to a round trip; on average they add half of it.
+    fn slow_round_trip(&mut self, a: usize, b: usize) -> TrueMicros {
+        self.net.path(a, b).slow + self.net.path(b, a).slow
     }
 
     /// A link ends for one side.
@@ -193,7 +214,9 @@ impl SimWorld {
             }
         }
         if !self.healed || (self.devices[a].core.is_some() && self.devices[b].core.is_some()) {
-            let wait = self.dice.net.between(200 * MS, SECOND);
+            // In a crowd, the node's transport lets a slow handshake finish before it dials again.
+            let handshake = if self.n() > CROWD_DEVICES { self.slow_round_trip(a, b) } else { 0 };
+            let wait = handshake + self.dice.net.between(200 * MS, SECOND);
             *self.net.dialing(a, b) = true;
             self.queue.push(self.now + wait, SimEvent::Dial { a, b });
         }

@@ -160,6 +160,9 @@ impl Driver {
         self.attempts.blobs().peer_up(device);
         self.note_compression(device);
         (self.on_link_up)(peer);
+        if let Some(handshake) = self.links.client().take_slow_handshake() {
+            self.core.note_slow_handshake(handshake);
+        }
         self.feed(SchedulerInput::PeerUp(device));
     }
 

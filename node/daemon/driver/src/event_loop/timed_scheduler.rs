@@ -2,9 +2,10 @@
 
 use crate::submit::task_data::DATA_READER;
 use rc_node_base::clock;
+use rc_p2p::SlowHandshake;
 use rc_scheduler::{
     ClockTimes, CommandId, DeviceId, Effect, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView,
-    TaskId,
+    TaskId, TimeSpan,
 };
 
 /// The scheduler, with the times of its last input and of its next tick.
@@ -62,6 +63,12 @@ impl TimedScheduler {
     /// Gives back the memory that the task's attempt has reserved. Takes effect with the next input.
     pub(crate) fn waive_memory(&mut self, task: TaskId) {
         self.core.waive_memory(task);
+    }
+
+    /// Gives peers more time if the cluster is large. Takes effect with the next input.
+    pub(crate) fn note_slow_handshake(&mut self, handshake: SlowHandshake) {
+        let took = TimeSpan(u64::try_from(handshake.took.as_micros()).unwrap_or(u64::MAX));
+        self.core.note_slow_handshake(took, handshake.devices);
     }
 
     /// The next effect; `None` when the scheduler is idle.
