@@ -155,6 +155,7 @@ impl Scheduler {
 
     /// Derives everything that follows from an input.
     pub(crate) fn finish(&mut self) {
+        self.handle_postponed_tombstones();
         self.find_neighbours();
         // First the tasks that the input has touched, so that an attempt whose lease is superseded is stopped and not
         // resumed. Suspended attempts then get free slots before any waiting lease does (rule 27f).
@@ -181,6 +182,7 @@ impl Scheduler {
         }
         self.replication.flush_purges(&self.disk, &self.peers, &self.store, &mut self.agenda);
         self.replicator().pass_on_if_awaited();
+        self.replicator().flush_catch_ups();
         self.replicator().flush_outboxes();
         self.replication.flush_acks(&self.disk, &self.peers, &mut self.agenda);
         self.peers.flush_asks(&self.replication, &mut self.agenda);
@@ -313,7 +315,7 @@ impl Scheduler {
             PeerMessage::Strays(strays) => self.replicator().handle_strays(from, strays),
             PeerMessage::Strayed(strayed) => self.replicator().handle_strayed(from, strayed),
             PeerMessage::PurgedNumbers(rows) => self.handle_purged_numbers(Some(from), rows),
-            PeerMessage::Tombstones(tombstones) => self.handle_tombstones(tombstones),
+            PeerMessage::Tombstones(tombstones) => self.handle_tombstones(from, tombstones),
             PeerMessage::Resend(_) => self.replicator().resend(from),
             PeerMessage::Query(query) => self.handle_query(from, query),
             PeerMessage::Reply(reply) => self.handle_query_reply(from, reply),

@@ -1,6 +1,7 @@
 //! Replicates records: replica sets, outboxes, acknowledged frames, digests. Independent of who runs the tasks.
 
 mod announce;
+mod catch_up;
 mod delivery;
 mod digest;
 mod digested;
@@ -31,6 +32,7 @@ use crate::session::PeerSessions;
 use crate::store::RecordStore;
 use crate::time::MonoTime;
 use alloc::collections::VecDeque;
+use catch_up::CatchUps;
 use delivery::PeerDeliveries;
 use digest::DigestComparisons;
 use load::RecordLoads;
@@ -43,6 +45,7 @@ use sums::BucketSums;
 pub(crate) struct ReplicationState {
     deliveries: PeerDeliveries,
     comparisons: DigestComparisons,
+    catch_ups: CatchUps,
     strays: StrayReports,
     sums: BucketSums,
     /// Records queued for digests and eviction, with the time since when they have been watched.

@@ -4,8 +4,10 @@
 //! The task has an idempotency key made of the schedule and the due time. So two devices that act at once, because they
 //! do not hear each other or their clocks differ, submit the same task. Knows no calendar: due times come in as numbers.
 
+mod clocks;
 mod runs;
 
+pub use clocks::{ClockHorizon, OUTVOTED_MS};
 pub use runs::{RunStanding, ScheduleEdit, done_here, is_left_to_others};
 
 use crate::id::{DeviceId, TaskId};

@@ -5,7 +5,7 @@ use crate::core::{LocalContext, PendingWork};
 use crate::disk::{InFlightFact, WriteTracker};
 use crate::id::{DeviceId, TaskId};
 use crate::message::{FactsFrame, PeerMessage};
-use crate::record::{Fact, LeaseEnd};
+use crate::record::{Fact, FactRecord, LeaseEnd};
 use crate::store::RecordStore;
 use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
@@ -16,7 +16,8 @@ use core::mem;
 /// Approximate size of a fact without its strings and payloads, bytes.
 const FACT_BYTES: usize = 96;
 
-fn size(fact: &Fact) -> usize {
+/// The approximate size of a fact in a frame, bytes.
+pub(super) fn size(fact: &Fact) -> usize {
     FACT_BYTES
         + match fact {
             Fact::Submitted(f) => f.spec.len() + f.payload.len(),
@@ -46,7 +47,16 @@ type RecordHashes = Vec<(TaskId, u64)>;
 struct UnackedFrame {
     number: u64,
     sent: MonoTime,
-    facts: Vec<InFlightFact>,
+    contents: FrameContents,
+}
+
+/// The contents of frames.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FrameContents {
+    /// Facts of records in memory.
+    pub(super) facts: Vec<InFlightFact>,
+    /// Whole evicted records.
+    pub(super) evicted: RecordHashes,
 }
 
 /// An acknowledgement owed to a peer.
@@ -81,6 +91,8 @@ pub(super) struct PendingAcks {
 struct PeerDelivery {
     /// Tasks with facts to send in the next frame.
     outbox: BTreeSet<TaskId>,
+    /// Evicted records that it lacks. They fill the frames after the outbox.
+    evicted: VecDeque<(TaskId, FactRecord)>,
     /// Tasks of which it lacks only facts that others send as well: batched to be announced.
     gathered: BTreeSet<TaskId>,
     /// Tasks of which it lacks only facts that can wait for the next frame.
@@ -125,6 +137,7 @@ impl PeerDeliveries {
     pub(super) fn add(&mut self, peer: DeviceId, first_frame: u64) {
         self.by_peer.entry(peer).or_insert_with(|| PeerDelivery {
             outbox: BTreeSet::new(),
+            evicted: VecDeque::new(),
             gathered: BTreeSet::new(),
             later: BTreeSet::new(),
             announced: BTreeMap::new(),
@@ -148,6 +161,26 @@ impl PeerDeliveries {
         if let Some(delivery) = self.by_peer.get_mut(&to) {
             delivery.outbox.insert(task);
             self.unsent.insert(to);
+        }
+    }
+
+    /// Queues evicted records for the next frames.
+    pub(super) fn queue_evicted(&mut self, to: DeviceId, records: Vec<(TaskId, FactRecord)>) {
+        if let Some(delivery) = self.by_peer.get_mut(&to).filter(|_| !records.is_empty()) {
+            delivery.evicted.extend(records);
+            self.unsent.insert(to);
+        }
+    }
+
+    /// Whether evicted records are queued for a peer.
+    pub(super) fn has_evicted(&self, to: DeviceId) -> bool {
+        self.by_peer.get(&to).is_some_and(|delivery| !delivery.evicted.is_empty())
+    }
+
+    /// Drops the evicted records that are queued for a peer.
+    pub(super) fn drop_evicted(&mut self, to: DeviceId) {
+        if let Some(delivery) = self.by_peer.get_mut(&to) {
+            delivery.evicted = VecDeque::new();
         }
     }
 
@@ -236,7 +269,7 @@ impl PeerDeliveries {
 
     /// Looks at a peer's outbox again after the next input if it is not empty.
     pub(super) fn keep_unsent(&mut self, to: DeviceId) {
-        if !self.is_empty(to) {
+        if !self.is_empty(to) || self.has_evicted(to) {
             self.unsent.insert(to);
         }
     }
@@ -260,15 +293,24 @@ impl PeerDeliveries {
         }
 
         let mut facts = Vec::new();
-        let mut placed = Vec::new();
+        let mut contents = FrameContents::default();
         let mut bytes = 0;
         while bytes < env.config().frame_bytes && delivery.frames.len() < env.config().frames_in_flight {
-            let Some(task) = delivery.outbox.pop_first() else { break };
+            let Some(task) = delivery.outbox.pop_first() else {
+                let Some((task, record)) = delivery.evicted.pop_front() else { break };
+                bytes += record.facts().map(size).sum::<usize>();
+                // A device drops the other facts of a task that it does not know.
+                let submitted = record.submitted_slots();
+                let in_order = record.facts_in(submitted).chain(record.facts_in(record.all() & !submitted));
+                facts.extend(in_order.map(|(_, fact)| (task, fact.clone())));
+                contents.evicted.push((task, record.hash()));
+                continue;
+            };
             let Some(entry) = store.get_mut(task) else { continue };
             let missing = entry.missing_at(to);
             for (slot, fact) in entry.record().facts_in(missing) {
                 bytes += size(fact);
-                placed.push(InFlightFact { task, slot: slot as u8, key: fact.key().hash() });
+                contents.facts.push(InFlightFact { task, slot: slot as u8, key: fact.key().hash() });
                 facts.push((task, fact.clone()));
             }
             entry.replicas_mut().note_sent(to, missing);
@@ -279,7 +321,7 @@ impl PeerDeliveries {
 
         let frame = delivery.next_frame;
         delivery.next_frame += 1;
-        delivery.frames.push_back(UnackedFrame { number: frame, sent: env.now(), facts: placed });
+        delivery.frames.push_back(UnackedFrame { number: frame, sent: env.now(), contents });
         let first = delivery.frames.front().map_or(frame, |oldest| oldest.number);
         Some(PeerMessage::Facts(FactsFrame { frame, first, facts }))
     }
@@ -304,17 +346,18 @@ impl PeerDeliveries {
         delivery.stores_in.0.max(waits).checked_ilog2().unwrap_or(0)
     }
 
-    /// Notes that a peer has stored all frames up to this one; returns the facts in them, or `None` if it was never sent
+    /// Notes that a peer has stored all frames up to this one; returns their contents, or `None` if it was never sent
     /// such a frame.
-    pub(super) fn stored(&mut self, by: DeviceId, upto: u64, now: MonoTime) -> Option<Vec<InFlightFact>> {
+    pub(super) fn stored(&mut self, by: DeviceId, upto: u64, now: MonoTime) -> Option<FrameContents> {
         let delivery = self.by_peer.get_mut(&by).filter(|delivery| upto < delivery.next_frame)?;
         let acknowledged = delivery.frames.partition_point(|frame| frame.number <= upto);
-        let mut facts = Vec::new();
+        let mut contents = FrameContents::default();
         for frame in delivery.frames.drain(..acknowledged) {
             delivery.stores_in = TimeSpan((delivery.stores_in.0 * 7 + now.since(frame.sent).0) / 8);
-            facts.extend(frame.facts);
+            contents.facts.extend(frame.contents.facts);
+            contents.evicted.extend(frame.contents.evicted);
         }
-        Some(facts)
+        Some(contents)
     }
 
     /// Notes the arrival of a frame of which `first` is the oldest one in flight. If an earlier one is missing, returns
@@ -409,7 +452,7 @@ impl PeerDeliveries {
         let Some(delivery) = self.by_peer.get_mut(&to) else { return Vec::new() };
         delivery.outbox.clear();
         delivery.to_ack.clear();
-        mem::take(&mut delivery.frames).into_iter().flat_map(|frame| frame.facts).collect()
+        mem::take(&mut delivery.frames).into_iter().flat_map(|frame| frame.contents.facts).collect()
     }
 
     /// Drops what is batched for a peer; returns the tasks.

@@ -3,6 +3,7 @@
 //! then lists of the records in differing buckets, and finally the missing facts.
 
 use super::RecordReplicator;
+use super::catch_up::LackSource;
 use super::sums::{BUCKETS, bucket};
 use crate::id::{DeviceId, TaskId};
 use crate::message::{BucketDigest, BucketSummary, MissingRecords, PeerMessage, SUMMARY_MAX};
@@ -78,7 +79,9 @@ impl RecordReplicator<'_> {
     /// Starts the periodic comparison.
     pub(crate) fn digest_due(&mut self, to: DeviceId) {
         if self.peers.is_in_session(to) {
-            self.send_digest(to, false);
+            if !self.replication.catch_ups.is_receiving(self.env.now()) {
+                self.send_digest(to, false);
+            }
             self.agenda.set(TimerKind::Digest(to), self.env.now() + self.peers.rarely(self.env.config().digest_period));
         }
     }
@@ -101,7 +104,9 @@ impl RecordReplicator<'_> {
 
         let mine = self.summing().buckets(from);
         if digest.buckets.len() == 1 {
-            if total(&mine) != digest.buckets[0] {
+            let is_equal = total(&mine) == digest.buckets[0];
+            self.review_catch_up(from, is_equal);
+            if !is_equal && !self.replication.catch_ups.is_receiving(self.env.now()) {
                 self.send_digest(from, true);
             }
             return;
@@ -125,7 +130,7 @@ impl RecordReplicator<'_> {
         let empty: Vec<u8> = (0..BUCKETS).filter(|b| theirs[*b] == 0 && mine[*b] != 0).map(|b| b as u8).collect();
         if !empty.is_empty() {
             let tasks: Vec<_> = self.listed(from, &empty, TaskId::default(), LAST).map(|(task, _)| task).collect();
-            tasks.into_iter().for_each(|task| self.repair(task, from));
+            self.supply(from, tasks, LackSource::Digest);
         }
 
         let differ = |b: &usize| !equal[*b] && theirs[*b] != 0 && mine[*b] != 0;
@@ -232,13 +237,13 @@ impl RecordReplicator<'_> {
             }
         }
 
-        mine.into_keys().for_each(|task| self.repair(task, from));
+        self.supply(from, mine.into_keys().collect(), LackSource::Digest);
         self.agenda.send(from, PeerMessage::Lack(MissingRecords { tasks: lack }));
     }
 
     /// Handles the records that a peer lacks from this device's list.
     pub(crate) fn handle_lack(&mut self, from: DeviceId, lack: MissingRecords) {
-        lack.tasks.into_iter().for_each(|task| self.repair(task, from));
+        self.supply(from, lack.tasks, LackSource::Digest);
         let comparison = self.replication.comparisons.0.entry(from).or_default();
         comparison.unanswered = comparison.unanswered.saturating_sub(1);
         if comparison.unanswered == 0 {
@@ -250,6 +255,7 @@ impl RecordReplicator<'_> {
     pub(super) fn repair(&mut self, task: TaskId, device: DeviceId) {
         if let Some(entry) = self.store.get_mut(task) {
             entry.replicas_mut().doubt(device);
+            entry.digested_mut().streamed = None;
             self.agenda.recheck(task);
         } else if self.store.cold().has(task) {
             self.replication.loads.request_for_peer(self.store, task, device);

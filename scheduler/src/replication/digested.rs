@@ -3,6 +3,7 @@
 
 use crate::id::DeviceId;
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 
 /// Kept with a record until it is evicted.
 #[derive(Clone, Debug, Default)]
@@ -11,12 +12,14 @@ pub(crate) struct DigestState {
     pub(super) summed: Option<(u64, Vec<DeviceId>)>,
     /// Queued for eviction from memory.
     pub(super) watched: bool,
+    /// Its hash when it arrived in a stream (rule 18e).
+    pub(super) streamed: Option<NonZeroU64>,
 }
 
 impl DigestState {
     /// A record that counts in digests already.
     pub(crate) const fn with(hash: u64, sharers: Vec<DeviceId>) -> Self {
-        Self { summed: Some((hash, sharers)), watched: false }
+        Self { summed: Some((hash, sharers)), watched: false, streamed: None }
     }
 
     /// Its hash in digests, if it counts there.

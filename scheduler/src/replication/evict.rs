@@ -1,5 +1,6 @@
 //! Evicts ended records from memory.
 
+use super::catch_up::is_left_to_digests;
 use super::{RecordReplicator, push_targets};
 use crate::core::Scheduler;
 use crate::id::{DeviceId, TaskId};
@@ -104,7 +105,9 @@ impl RecordReplicator<'_> {
         let compares = sharers.contains(&self.env.me());
         let here = |device: DeviceId| self.peers.is_in_session(device);
         let targets = push_targets(self.env, self.peers, task, entry);
-        targets.iter().all(|device| has_all(*device) || (sharers.contains(device) && !here(*device)))
+        let is_found_out =
+            |device: DeviceId| sharers.contains(&device) && !here(device) || is_left_to_digests(entry, device);
+        targets.iter().all(|device| has_all(*device) || is_found_out(*device))
             && (compares || sharers.iter().any(|device| has_all(*device)))
     }
 }

@@ -22,6 +22,8 @@ const WAITING_MAX: usize = 4_096;
 pub(crate) enum LoadPurpose {
     /// A peer lacks facts of the record.
     Peer(DeviceId),
+    /// A peer is streamed the whole record, which stays evicted.
+    CatchUp(DeviceId),
     /// A peer is to become a replica.
     Share(DeviceId),
     /// A query of this device's user.
@@ -73,6 +75,11 @@ impl RecordLoads {
         self.wanted.is_empty()
     }
 
+    /// Whether another record may be requested.
+    pub(super) fn has_room(&self) -> bool {
+        self.wanted.len() < WAITING_MAX
+    }
+
     /// Whether facts of this task wait for its record.
     pub(crate) fn has_facts_of(&self, task: TaskId) -> bool {
         self.wanted.get(&task).is_some_and(|load| !load.facts.is_empty())
@@ -95,7 +102,7 @@ impl RecordLoads {
 
     /// Requests a read of an evicted record; returns whether it will happen.
     pub(super) fn request(&mut self, store: &RecordStore, task: TaskId, reader: LoadPurpose) -> bool {
-        let room = self.wanted.len() < WAITING_MAX || self.wanted.contains_key(&task);
+        let room = self.has_room() || self.wanted.contains_key(&task);
         let will = room && store.cold().has(task);
         if will {
             let load = self.want(task);
@@ -196,6 +203,10 @@ impl Scheduler {
                         entry.replicas_mut().doubt(device);
                         self.agenda.recheck(task);
                     }
+                }
+                LoadPurpose::CatchUp(device) => {
+                    // A record in memory may have facts that are not on disk yet. The next digest finds it.
+                    self.replication.catch_ups.loaded(device, task, rested.and_then(|_| record.clone()));
                 }
                 LoadPurpose::Share(device) => self.replicator().share(task, device),
                 LoadPurpose::Question(id) => self.question_loaded(id, task, record.as_ref()),

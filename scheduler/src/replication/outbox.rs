@@ -1,6 +1,7 @@
 //! Sends facts in numbered frames once they are on disk here, and again until the peer has acknowledged that it stored
 //! them (rules 14, 15), or if heartbeats show that leases are missing (rule 19).
 
+use super::catch_up::is_left_to_digests;
 use super::{RecordReplicator, ReplicationState, push_targets};
 use crate::core::{PendingWork, Scheduler};
 use crate::disk::WriteTracker;
@@ -42,6 +43,10 @@ impl RecordReplicator<'_> {
                 if entry.replicas().is_batched(target) {
                     self.stop_gathering(target, task);
                 }
+                continue;
+            }
+
+            if is_left_to_digests(entry, target) {
                 continue;
             }
 
@@ -226,11 +231,16 @@ impl RecordReplicator<'_> {
 
     /// Handles a peer's acknowledgement.
     pub(crate) fn handle_stored(&mut self, from: DeviceId, stored: StoredAck) {
-        let Some(facts) = self.replication.deliveries.stored(from, stored.upto, self.env.now()) else {
+        let Some(contents) = self.replication.deliveries.stored(from, stored.upto, self.env.now()) else {
             self.agenda.count_dropped();
             return;
         };
-        for placed in facts {
+        for (task, hash) in contents.evicted {
+            if self.store.cold().record(task).is_some_and(|cold| cold.hash == hash) {
+                self.store.note_stored(task, from);
+            }
+        }
+        for placed in contents.facts {
             let Some(entry) = self.store.get_mut(placed.task) else { continue };
             if entry.acknowledged(from, placed.slot, placed.key) {
                 self.see_copy(placed.task, from, 1 << placed.slot);
@@ -327,9 +337,13 @@ impl Scheduler {
             self.agenda.count_dropped();
             return;
         }
+
+        let streamed = self.replicator().streamed_in(&frame.facts);
         for (task, fact) in frame.facts {
             self.learn(Some(from), task, fact);
         }
+        self.replicator().note_streamed(&streamed);
+
         let horizon = self.disk.horizon();
         let ticket = self.replication.open_ticket();
         let deliveries = &mut self.replication.deliveries;

@@ -1,6 +1,6 @@
 //! Purges tasks that ended long ago (rule 30): the acceptor adds the task's number to its purged numbers, and every
-//! device drops the record. A replica whose retention ends before it hears of that keeps a tombstone. Time is this
-//! device's running time over all its starts.
+//! device drops the record. A replica waits for that, unless the acceptor has left or the replica needs the space; then
+//! it keeps a tombstone. Time is this device's running time over all its starts.
 
 use super::ReplicationState;
 use super::purged_numbers::PurgedNumbers;
@@ -17,14 +17,16 @@ use crate::record::Fact;
 use crate::retention::RetentionTarget;
 use crate::session::PeerSessions;
 use crate::store::{self, ColdRecord, RecordStore};
-use crate::time::TimeSpan;
+use crate::time::{ClockTimes, MonoTime, TimeSpan};
 use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-/// A device that did not accept a task waits this fraction of the retention longer, so that usually the acceptor purges
-/// first.
+/// A device that did not accept a task waits at least this fraction of the retention longer, so that usually the acceptor
+/// purges first.
 const OTHERS_LATER: u32 = 8;
+/// Shortest pause between two searches for records that can make room.
+const MAKE_ROOM_PAUSE: TimeSpan = TimeSpan::from_secs(10);
 /// Records of other devices' tasks are kept up to this multiple of the limit for own ones; more become tombstones.
 const OTHERS_MAX: usize = 8;
 /// Tasks of large batches raise the limit for ended tasks by up to this multiple of it, so that a batch does not push out
@@ -40,12 +42,30 @@ const OPEN: u32 = u32::MAX;
 /// Most tombstones in one message.
 pub(crate) const TOMBSTONES_PER_MESSAGE: usize = 1_024;
 
+/// Whether a device can afford to keep records for acceptors that have not purged them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DiskRoom {
+    Enough,
+    Short,
+}
+
+/// Evicted records with their hashes, by acceptor.
+type RecordsByAcceptor = BTreeMap<DeviceId, Vec<(TaskId, u64)>>;
+
 /// The purged tasks, and the peers that have to be told of them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PurgeState {
     numbers: PurgedNumbers,
     /// The write after which all peers are told of new purges.
     to_tell: Option<u64>,
+    /// Tasks that this device has accepted and purged, and whose numbers did not fit into its set. All peers are sent
+    /// their tombstones after the same write.
+    unpublished: Vec<TaskId>,
+    /// Tombstones of this device's own open tasks that wait until it is synced, with their senders: another device may
+    /// still bring the result.
+    postponed: BTreeMap<TaskId, (DeviceId, Tombstone)>,
+    /// When this device may next search for records that can make room.
+    makes_room_from: MonoTime,
     /// Peers that sent facts of a purged task and have to be told so.
     asked_by: BTreeSet<DeviceId>,
     /// Peers that sent facts of a task, or lack a record of it, of which only a tombstone is left here.
@@ -96,6 +116,9 @@ impl PurgeState {
         if self.to_tell.is_some_and(|horizon| disk.is_safe(horizon)) {
             self.to_tell = None;
             peers.in_session().for_each(|device| self.tell_numbers(agenda, device));
+            for tasks in core::mem::take(&mut self.unpublished).chunks(TOMBSTONES_PER_MESSAGE) {
+                peers.in_session().for_each(|device| send_tombstones(store, agenda, device, tasks.iter().copied()));
+            }
         }
         if self.asked_by.is_empty() && self.tombstones.is_empty() {
             return;
@@ -103,10 +126,7 @@ impl PurgeState {
         let asked: BTreeSet<_> = core::mem::take(&mut self.asked_by);
         asked.into_iter().for_each(|device| self.tell_numbers(agenda, device));
         for (device, tasks) in core::mem::take(&mut self.tombstones) {
-            let told: Vec<_> = tasks.into_iter().filter_map(|task| Some((task, tombstone(store, task)?))).collect();
-            if !told.is_empty() {
-                agenda.send(device, PeerMessage::Tombstones(TombstoneList { tasks: told }));
-            }
+            send_tombstones(store, agenda, device, tasks.into_iter());
         }
     }
 }
@@ -117,13 +137,21 @@ pub(crate) fn plan_purge(env: &LocalContext, agenda: &mut PendingWork) {
     agenda.set(TimerKind::Purge, env.now() + part.max(TimeSpan::from_secs(1)));
 }
 
+fn send_tombstones(store: &RecordStore, agenda: &mut PendingWork, to: DeviceId, tasks: impl Iterator<Item = TaskId>) {
+    let tasks: Vec<_> = tasks.filter_map(|task| Some((task, tombstone(store, task)?))).collect();
+    if !tasks.is_empty() {
+        agenda.send(to, PeerMessage::Tombstones(TombstoneList { tasks }));
+    }
+}
+
 fn tombstone(store: &RecordStore, task: TaskId) -> Option<Tombstone> {
     let cold = store.cold().get(task).filter(|cold| cold.is_tombstone)?;
     Some(Tombstone { hash: cold.hash, ended_s: 0, numbers: store.cold().numbers(task, cold) })
 }
 
 /// The evicted tasks that ended before the newest `keep`, without the retained ones, and the number of those. `which`
-/// selects, and is told whether this device accepted the task.
+/// selects, and is told whether this device accepted the task. Tasks that ended in the same second are taken in the order
+/// of their numbers, which then form few intervals.
 fn surplus(
     store: &RecordStore,
     me: DeviceId,
@@ -135,13 +163,13 @@ fn surplus(
     let ends = retainer_ends(store);
     let is_retained = |task: &TaskId| ends.get(task) == Some(&OPEN) && store.keeps(*task);
     let (retained, mut all): (Vec<_>, Vec<_>) =
-        all.map(|(task, cold)| (cold.ended, task)).partition(|(_, task)| is_retained(task));
+        all.map(|(task, cold)| (cold.ended, cold.number, task)).partition(|(.., task)| is_retained(task));
 
     let count = all.len().saturating_sub(keep);
     if count < all.len() {
         all.select_nth_unstable(count);
     }
-    (all.into_iter().take(count).map(|(_, task)| task).collect(), retained.len())
+    (all.into_iter().take(count).map(|(.., task)| task).collect(), retained.len())
 }
 
 /// The running time at which a task ended here; zero if it is gone.
@@ -210,8 +238,9 @@ impl TaskPurger<'_> {
         purges.numbers.last(self.env.me())
     }
 
-    /// Purges tasks whose retention is over, and saves the running time.
-    fn purge_old(&mut self) {
+    /// Purges tasks whose retention is over, and saves the running time. Returns the records about which their acceptors
+    /// have to be asked.
+    fn purge_old(&mut self, room: DiskRoom) -> RecordsByAcceptor {
         let save = self.env.config().clock_save.0 / 1_000_000;
         if self.env.ran_us() / 1_000_000 >= self.purges.ran_saved_s + save {
             self.save_clock();
@@ -232,7 +261,36 @@ impl TaskPurger<'_> {
         }
         // A hold may have ended since they were counted.
         self.purges.retained = (0, 0);
-        self.purge(due.into_keys().collect());
+
+        let (awaited, over): (Vec<_>, Vec<_>) =
+            due.into_keys().partition(|task| room == DiskRoom::Enough && self.waits_for_acceptor(*task));
+        self.purge(over);
+        self.skipped_by_acceptors(&awaited)
+    }
+
+    /// The acceptors of an evicted task that are still members and have not published its purge, with its numbers.
+    fn owners(&self, task: TaskId) -> impl Iterator<Item = (DeviceId, u64)> {
+        let numbers = self.store.cold().get(task).map(|cold| self.store.cold().numbers(task, cold));
+        let is_owner =
+            |(by, number): &(DeviceId, u64)| !self.members.has_left(*by) && !self.purges.numbers.covers(*by, *number);
+        numbers.into_iter().flatten().filter(is_owner)
+    }
+
+    /// Whether only other devices decide when an evicted task is purged.
+    fn waits_for_acceptor(&self, task: TaskId) -> bool {
+        self.owners(task).next().is_some() && self.owners(task).all(|(by, _)| by != self.env.me())
+    }
+
+    /// The records among `tasks` that their acceptors may have purged without publishing the numbers.
+    fn skipped_by_acceptors(&self, tasks: &[TaskId]) -> RecordsByAcceptor {
+        let mut skipped = RecordsByAcceptor::new();
+        for task in tasks {
+            let Some(cold) = self.store.cold().record(*task) else { continue };
+            for (by, _) in self.owners(*task).filter(|(by, number)| self.purges.numbers.skips(*by, *number)) {
+                skipped.entry(by).or_default().push((*task, cold.hash));
+            }
+        }
+        skipped
     }
 
     /// Removes the tasks from `due` whose batch has not been over for their retention, which is given in seconds.
@@ -281,18 +339,14 @@ impl TaskPurger<'_> {
     /// Purges evicted tasks: those accepted here for all devices, the others only here.
     fn purge(&mut self, tasks: Vec<TaskId>) {
         let me = self.env.me();
-        let mut mine = false;
         let mut rest = Vec::new();
-        for task in tasks {
+        for task in tasks.into_iter().chain(self.own_tombstones()) {
             let Some(cold) = self.store.cold().get(task).copied() else { continue };
-            let numbers = self.store.cold().numbers(task, &cold);
-            for (_, number) in numbers.iter().filter(|(by, _)| *by == me) {
-                mine |= self.purges.numbers.purge(me, *number);
-            }
-            rest.push((task, cold, numbers));
+            rest.push((task, cold, self.store.cold().numbers(task, &cold)));
         }
 
-        if mine {
+        let own = rest.iter().flat_map(|(.., numbers)| numbers).filter(|(by, _)| *by == me);
+        if self.purges.numbers.purge(me, own.map(|(_, number)| *number)) {
             // An older version that opens this disk continues the saved series, which must not be below a purged one.
             self.save_clock();
             // Saved before the records are deleted, or their numbers might be given again.
@@ -302,11 +356,27 @@ impl TaskPurger<'_> {
         for (task, cold, numbers) in rest {
             if self.purges.cover(&numbers) {
                 self.drop_cold(task);
-            } else {
+            } else if !cold.is_tombstone {
+                let is_unpublished =
+                    numbers.iter().any(|(by, number)| *by == me && !self.purges.numbers.covers(me, *number));
                 self.leave_tombstone(task, Tombstone { hash: cold.hash, ended_s: cold.ended, numbers });
+                if is_unpublished {
+                    self.purges.unpublished.push(task);
+                    self.purges.to_tell = Some(self.disk.horizon());
+                }
             }
         }
         self.store.sweep();
+    }
+
+    /// The tombstones of tasks that this device has accepted. Their numbers may fit into its set by now.
+    fn own_tombstones(&self) -> Vec<TaskId> {
+        let table = self.store.cold();
+        if table.tombstones() == 0 {
+            return Vec::new();
+        }
+        let is_own = |cold: &ColdRecord| cold.is_tombstone && table.acceptors(cold).any(|by| by == self.env.me());
+        table.iter().filter(|(_, cold)| is_own(cold)).map(|(task, _)| task).collect()
     }
 
     /// Replaces a task's record by a tombstone.
@@ -398,8 +468,20 @@ impl TaskPurger<'_> {
         hot.map(|(task, _)| *task).collect()
     }
 
-    /// Keeps the tombstone of a task without a record here, if this device should have one.
-    fn take_tombstone(&mut self, task: TaskId, tombstone: Tombstone) {
+    /// Keeps the tombstone of a task without a record here, if this device should have one. The tombstone of an acceptor
+    /// also replaces an evicted record.
+    fn take_tombstone(&mut self, from: DeviceId, task: TaskId, tombstone: Tombstone) {
+        if let Some(cold) = self.store.cold().record(task).copied() {
+            let numbers = self.store.cold().numbers(task, &cold);
+            let is_of_acceptor = numbers.iter().any(|number| number.0 == from && tombstone.numbers.contains(number));
+            // Several acceptors may all be unable to publish their numbers.
+            let agrees = |(by, number)| by == from || by != self.env.me() && self.purges.numbers.skips(by, number);
+            if is_of_acceptor && self.owners(task).all(agrees) {
+                self.leave_tombstone(task, Tombstone { hash: cold.hash, ended_s: cold.ended, numbers });
+            }
+            return;
+        }
+
         let acceptors = tombstone.numbers.iter().map(|(by, _)| *by);
         let keeps = sharers(self.env, self.members, task, acceptors).contains(&self.env.me());
         if keeps && self.store.cold().get(task).is_none() && !self.purges.cover(&tombstone.numbers) {
@@ -422,8 +504,22 @@ impl Scheduler {
 
     /// Purges tasks whose retention is over, and schedules the next check.
     pub(crate) fn purge_due(&mut self) {
-        self.purger().purge_old();
+        for (acceptor, records) in self.purger().purge_old(DiskRoom::Enough) {
+            self.replicator().ask_acceptor(acceptor, records);
+        }
         plan_purge(&self.env, &mut self.agenda);
+    }
+
+    /// Tells the core that this device is short of space. It purges the tasks that it has kept beyond its own retention
+    /// for their acceptors (rule 30). `poll` must be drained as after an input.
+    #[doc(hidden)]
+    pub fn make_room(&mut self, now: ClockTimes) {
+        self.advance(now);
+        if self.env.now() >= self.replication.purges.makes_room_from {
+            self.replication.purges.makes_room_from = self.env.now() + MAKE_ROOM_PAUSE;
+            self.purger().purge_old(DiskRoom::Short);
+        }
+        self.finish();
     }
 
     /// Drops a record in memory: the task is purged or was never accepted. A running attempt is stopped.
@@ -454,14 +550,28 @@ impl Scheduler {
         }
     }
 
+    /// Handles the tombstones that have waited until this device is synced.
+    pub(crate) fn handle_postponed_tombstones(&mut self) {
+        if !self.peers.is_synced() || self.replication.purges.postponed.is_empty() {
+            return;
+        }
+        let mut by_sender = BTreeMap::<_, Vec<_>>::new();
+        for (task, (from, tombstone)) in core::mem::take(&mut self.replication.purges.postponed) {
+            by_sender.entry(from).or_default().push((task, tombstone));
+        }
+        for (from, tasks) in by_sender {
+            self.handle_tombstones(from, TombstoneList { tasks });
+        }
+    }
+
     /// Handles tombstones of a peer.
-    pub(crate) fn handle_tombstones(&mut self, tombstones: TombstoneList) {
+    pub(crate) fn handle_tombstones(&mut self, from: DeviceId, tombstones: TombstoneList) {
         let me = self.env.me();
         let ended_s = self.env.ran_s();
         let mut mine = false;
         for (task, tombstone) in tombstones.tasks {
             let Some(numbers) = self.store.get(task).map(|entry| store::numbers(entry.record())) else {
-                self.purger().take_tombstone(task, Tombstone { ended_s, ..tombstone });
+                self.purger().take_tombstone(from, task, Tombstone { ended_s, ..tombstone });
                 continue;
             };
 
@@ -472,9 +582,13 @@ impl Scheduler {
                 continue;
             }
 
-            for (_, number) in numbers.iter().filter(|(by, _)| *by == me) {
-                mine |= self.replication.purges.numbers.purge(me, *number);
+            if !self.peers.is_synced() && numbers.iter().all(|(by, _)| *by == me) {
+                self.replication.purges.postponed.insert(task, (from, tombstone));
+                continue;
             }
+
+            let own = numbers.iter().filter(|(by, _)| *by == me).map(|(_, number)| *number);
+            mine |= self.replication.purges.numbers.purge(me, own);
             self.drop_hot(task);
             if !self.replication.purges.cover(&tombstone.numbers) {
                 self.purger().leave_tombstone(task, Tombstone { ended_s, ..tombstone });

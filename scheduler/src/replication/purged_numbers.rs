@@ -6,6 +6,7 @@ use crate::id::DeviceId;
 use crate::member::MEMBERS_MAX;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 /// Most intervals that an acceptor publishes. A purge that would create one more leaves a tombstone instead.
 const PUBLISHED_MAX: usize = 256;
@@ -42,13 +43,17 @@ impl IntervalSet {
         true
     }
 
-    /// Whether a number can be added without exceeding the intervals to publish.
-    fn has_room_for(&self, number: u64) -> bool {
+    /// Whether an interval would join one that is there.
+    fn touches(&self, (first, last): (u64, u64)) -> bool {
+        self.has(first.saturating_sub(1)) || self.has(last.saturating_add(1))
+    }
+
+    /// Whether an interval can be added without exceeding the intervals to publish.
+    fn has_room_for(&self, interval: (u64, u64)) -> bool {
         self.0.len() < PUBLISHED_MAX
-            || self.has(number.saturating_sub(1))
-            || self.has(number.saturating_add(1))
+            || self.touches(interval)
             // In the end, new series displace the others.
-            || self.last().is_some_and(|last| last >> 32 < number >> 32)
+            || self.last().is_some_and(|last| last >> 32 < interval.0 >> 32)
     }
 
     /// Forgets all but the highest series.
@@ -84,14 +89,33 @@ impl PurgedNumbers {
         self.0.get(&by).is_some_and(|row| row.has(number))
     }
 
-    /// Purges a number; `false` if it has to remain a tombstone.
-    pub(crate) fn purge(&mut self, by: DeviceId, number: u64) -> bool {
+    /// Purges numbers in any order, as many as there is room for; the others have to remain tombstones. Returns whether
+    /// the set has changed.
+    pub(crate) fn purge(&mut self, by: DeviceId, numbers: impl IntoIterator<Item = u64>) -> bool {
         let row = self.0.entry(by).or_default();
-        if row.has_room_for(number) {
-            row.add(number, number);
-            row.trim();
+        let mut purged = IntervalSet::default();
+        for number in numbers.into_iter().filter(|number| !row.has(*number)) {
+            purged.add(number, number);
         }
-        row.has(number)
+
+        // Intervals that close gaps make room for the others, of which the longest leave the fewest tombstones.
+        let mut intervals = purged.to_vec();
+        intervals.sort_by_key(|(first, last)| (!row.touches((*first, *last)), Reverse(last - first)));
+
+        let before = row.clone();
+        for (first, last) in intervals {
+            if row.has_room_for((first, last)) {
+                row.add(first, last);
+                row.trim();
+            }
+        }
+        *row != before
+    }
+
+    /// Whether an acceptor may have purged a number without publishing it: its set is full, or has a higher number.
+    pub(crate) fn skips(&self, by: DeviceId, number: u64) -> bool {
+        let may_lack = |row: &IntervalSet| row.0.len() >= PUBLISHED_MAX || row.last() > Some(number);
+        self.0.get(&by).is_some_and(|row| may_lack(row) && !row.has(number))
     }
 
     /// Merges intervals from a peer; returns whether any number was new. Intervals beyond the limit are ignored.
@@ -161,14 +185,22 @@ mod tests {
     fn an_acceptor_publishes_only_so_many_intervals() {
         let (mut purged_numbers, by) = (PurgedNumbers::default(), DeviceId([1; 16]));
         for number in 0..PUBLISHED_MAX as u64 {
-            assert!(purged_numbers.purge(by, number * 2));
+            assert!(purged_numbers.purge(by, [number * 2]));
         }
-        assert!(!purged_numbers.purge(by, 10_000));
-        assert!(purged_numbers.purge(by, 1), "one that closes a gap makes fewer");
-        assert!(purged_numbers.purge(by, 10_000));
+        assert!(!purged_numbers.purge(by, [10_000]));
+        assert!(purged_numbers.purge(by, [1]), "one that closes a gap makes fewer");
+        assert!(purged_numbers.purge(by, [10_000]));
         let many: Vec<_> = (0..10_000).map(|n| ((1 << 40) + n * 2, (1 << 40) + n * 2)).collect();
         purged_numbers.learn(by, &many);
         assert!(purged_numbers.row(by).len() <= INTERVALS_MAX);
+    }
+
+    #[test]
+    fn numbers_that_are_purged_together_take_one_interval_whatever_their_order() {
+        let (mut purged_numbers, by) = (PurgedNumbers::default(), DeviceId([1; 16]));
+        assert!(purged_numbers.purge(by, (0..3_000).map(|n| n * 1_009 % 3_000)));
+        assert_eq!(purged_numbers.row(by), [(0, 2_999)]);
+        assert!(!purged_numbers.purge(by, [7]), "no news");
     }
 
     #[test]
@@ -176,11 +208,11 @@ mod tests {
         let (mut acceptor, mut peer, by) = (PurgedNumbers::default(), PurgedNumbers::default(), DeviceId([1; 16]));
         let all: Vec<_> = (1..3_000).map(|series| (series << 32, series << 32)).collect();
         for (number, _) in &all {
-            assert!(acceptor.purge(by, *number) && peer.learn(by, &acceptor.row(by)));
+            assert!(acceptor.purge(by, [*number]) && peer.learn(by, &acceptor.row(by)));
         }
         assert_eq!(acceptor.row(by), all[all.len() - SERIES_MAX..]);
         assert_eq!(peer.row(by), acceptor.row(by));
         assert!(!peer.learn(by, &all[..INTERVALS_MAX]), "an older version forgets nothing, and that is no news");
-        assert!(!acceptor.purge(by, 1 << 32 | 1), "a task that ends so late leaves a tombstone");
+        assert!(!acceptor.purge(by, [1 << 32 | 1]), "a task that ends so late leaves a tombstone");
     }
 }

@@ -3,6 +3,7 @@
 //! replicas are. Strays are therefore listed to the devices that should know them whenever either side has restarted.
 
 use super::RecordReplicator;
+use super::catch_up::LackSource;
 use super::digest::after;
 use crate::id::{DeviceId, TaskId};
 use crate::member::ClusterMember;
@@ -20,17 +21,31 @@ struct StrayProgress {
     boots: Option<u32>,
     /// The id at which the next list starts; `None` if the peer was told of all.
     next: Option<TaskId>,
+    /// The last id of an unanswered list that is not part of these lists, but asks about the peer's own tasks.
+    asked_upto: Option<TaskId>,
 }
 
 impl RecordReplicator<'_> {
     /// At the start of a session, lists the strays that concern the peer, unless it has heard of them since its start.
     pub(crate) fn begin_strays(&mut self, device: DeviceId) {
         let boots = self.peers.inc_of(device).map(|inc| inc.boots);
+        let was_interrupted = self.reset_catch_up(device);
         let told = self.replication.strays.0.entry(device).or_default();
-        if told.boots != boots {
-            *told = StrayProgress { boots, next: Some(TaskId::default()) };
+        told.asked_upto = None;
+        if told.boots != boots || was_interrupted {
+            (told.boots, told.next) = (boots, Some(TaskId::default()));
         }
         self.tell_strays(device);
+    }
+
+    /// Lists evicted records, in order of id, to their acceptor. It answers with the tombstones of those that it has
+    /// purged without publishing their numbers (rule 30).
+    pub(super) fn ask_acceptor(&mut self, acceptor: DeviceId, mut entries: Vec<(TaskId, u64)>) {
+        entries.truncate(SUMMARY_MAX);
+        if self.peers.is_in_session(acceptor) {
+            self.replication.strays.0.entry(acceptor).or_default().asked_upto = entries.last().map(|(task, _)| *task);
+            self.agenda.send(acceptor, PeerMessage::Strays(StrayRecords { entries }));
+        }
     }
 
     /// Sends the next list. Its answer triggers the one after.
@@ -111,6 +126,11 @@ impl RecordReplicator<'_> {
 
     /// Handles the answer to a list of strays.
     pub(crate) fn handle_strayed(&mut self, from: DeviceId, strayed: StraysReply) {
+        let told = self.replication.strays.0.entry(from).or_default();
+        if told.asked_upto.take_if(|upto| *upto == strayed.upto).is_some() {
+            return self.supply(from, strayed.lack, LackSource::Digest);
+        }
+
         if self.is_leaving()
             && let Some(first) = self.replication.strays.0.get(&from).and_then(|told| told.next)
         {
@@ -119,7 +139,13 @@ impl RecordReplicator<'_> {
             let stored: Vec<_> = listed.filter(|task| !lacks(task)).collect();
             stored.into_iter().for_each(|task| self.store.note_stored(task, from));
         }
-        strayed.lack.into_iter().for_each(|task| self.repair(task, from));
+        if self.is_leaving() {
+            // This device waits until they have arrived.
+            strayed.lack.into_iter().for_each(|task| self.repair(task, from));
+        } else {
+            self.supply(from, strayed.lack, LackSource::Strays);
+        }
+
         let told = self.replication.strays.0.entry(from).or_default();
         let next = after(strayed.upto);
         if told.next.is_some_and(|at| at < next) {

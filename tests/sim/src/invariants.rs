@@ -96,6 +96,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
 /// Checks an effect before it is carried out.
 pub(crate) fn effect(world: &mut SimWorld, device: usize, effect: &Effect) {
     require!(world, news_does_not_go_from_all_to_all, device, effect);
+    require!(world, a_returning_device_gets_a_record_once, effect);
     require!(world, a_slow_crowd_loses_nobody, device, effect);
     require!(world, a_starting_crowd_loses_nobody, device, effect);
 }
@@ -224,6 +225,7 @@ pub(crate) fn accepted(world: &mut SimWorld, device: usize, script: usize, task:
 /// Checks a device that drops a record or replaces it by a tombstone.
 pub(crate) fn purged(world: &mut SimWorld, device: usize, task: TaskId) {
     require!(world, a_held_batch_is_not_purged, device, task);
+    require!(world, a_result_waits_for_its_owner, device, task);
     only_reported_tasks_are_purged::purges(world, device, task);
 }
 

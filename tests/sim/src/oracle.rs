@@ -199,6 +199,8 @@ pub struct FencedWrite {
 /// Everything recorded in a run.
 #[derive(Clone, Debug, Default)]
 pub struct RunOracle {
+    /// By receiver and number of faults so far: the records of long-ended tasks that were sent, and the repetitions.
+    pub old_records_sent: BTreeMap<(DeviceId, u64), (BTreeSet<TaskId>, usize)>,
     /// The time for which ended copies have run.
     pub time_in_copies: TrueMicros,
     /// The same for all other attempts.

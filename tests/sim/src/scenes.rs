@@ -1,5 +1,6 @@
 //! Defines scenes: runs built around one situation that the classes draw too rarely. The details are drawn from a seed.
 
+mod absences;
 mod away;
 mod commands;
 mod crashes;
@@ -34,7 +35,7 @@ pub(crate) use year::{DUE, EVENING, NAS};
 
 use crate::scenario::Scenario;
 use long::lengthen;
-use staging::{brief, crowd, put, stage, stage_with};
+use staging::{brief, crowd, jump_ahead, put, stage, stage_with};
 
 /// A named situation and the function that draws its runs.
 pub struct Scene {

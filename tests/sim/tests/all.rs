@@ -11,6 +11,7 @@ mod mutations;
 mod old_image;
 mod order;
 mod properties;
+mod purge;
 mod regressions;
 mod seeds;
 mod speed;

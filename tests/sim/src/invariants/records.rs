@@ -7,6 +7,7 @@ pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_reported_success_stays;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_result_names_its_attempt;
+pub mod a_result_waits_for_its_owner;
 pub mod a_shared_record_arrives_with_its_end;
 pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;

@@ -51,9 +51,9 @@ mutations! {
     }
 
     "an acknowledgement is dropped now and then" breaks "15" in Class(None) => {
-        "replication/outbox.rs": "        for placed in facts {
+        "replication/outbox.rs": "        for placed in contents.facts {
             let Some(entry) = self.store.get_mut(placed.task) else { continue };
-            if entry.acknowledged(" => "        for placed in facts {
+            if entry.acknowledged(" => "        for placed in contents.facts {
             let Some(entry) = self.store.get_mut(placed.task) else { continue };
             if !(MUTANT && placed.key % 8 == 0) && entry.acknowledged(";
     }

@@ -48,6 +48,18 @@ mutations! {
         "replication/purge.rs": "over_for < *keep" => "!MUTANT && over_for < *keep";
     }
 
+    "a replica purges by its own retention" breaks "30" in Scene("an-owner-on-holiday") => {
+        "replication/purge.rs": "room == DiskRoom::Enough &&" => "!MUTANT && room == DiskRoom::Enough &&";
+    }
+
+    "a number that did not fit is never published" breaks "30" in Scene("purges-out-of-order") => {
+        "replication/purge.rs": "if table.tombstones() == 0 {" => "if MUTANT || table.tombstones() == 0 {";
+    }
+
+    "every replica sends a returning device all records" breaks "18e" in Scene("a-device-returns") => {
+        "replication/catch_up.rs": "ahead.find(|device| " => "ahead.find(|device| !MUTANT && ";
+    }
+
     "a failure ends its lane" breaks "29" in Scene("lanes") => {
         "coordinator/dependencies.rs": "if is_in_lane && " => "if !MUTANT && is_in_lane && ";
     }
@@ -68,7 +80,7 @@ mutations! {
         "replication/purge.rs": "== Some(&OPEN)" => "== Some(&OPEN) && !MUTANT";
     }
 
-    "a held batch stays only on the replicas of its hold" breaks "30a" in Scene("a-held-batch") => {
+    "a held batch stays only on the replicas of its hold" breaks "30a" in Scene("a-held-batch-without-its-owner") => {
         "replication/replica_set.rs": "if is_hold(" => "if !MUTANT && is_hold(";
     }
 }

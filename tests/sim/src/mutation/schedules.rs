@@ -36,6 +36,14 @@ mutations! {
         "schedule/runs.rs": "if its_offset_s > own_offset_s {" => "if its_offset_s > own_offset_s && !MUTANT {";
     }
 
+    "the log of a clock that was ahead counts" breaks "32f" in Scene("a-clock-ahead") => {
+        "schedule/clocks.rs": "latest.saturating_add(SLACK_MS)" => "if MUTANT { u64::MAX } else { latest.saturating_add(SLACK_MS) }";
+    }
+
+    "a change loses to the stamp of a clock that was ahead" breaks "34" in Scene("edits-by-wrong-clocks") => {
+        "catalog.rs": "known.map(|stamp| stamp.saturating_add(1))" => "known.map(|stamp| if MUTANT { 0 } else { stamp.saturating_add(1) })";
+    }
+
     "adding a paused schedule again starts it" breaks "32d" in Scene("a-paused-schedule") => {
         "schedule/runs.rs": "Self::Replace => was_paused," => "Self::Replace => was_paused && !MUTANT,";
     }

@@ -12,7 +12,7 @@ use crate::workload::{AttemptPattern, batch_of};
 use rc_scheduler::Requirements;
 use rc_scheduler::retention::{HOLD_TYPE, RetentionTarget};
 
-fn tasks(seed: u64, class: FaultClass, devices: usize, tasks: usize) -> (Scenario, SimRng) {
+pub(super) fn tasks(seed: u64, class: FaultClass, devices: usize, tasks: usize) -> (Scenario, SimRng) {
     let plan = RunPlan { devices: Some(devices), tasks: Some(tasks), ..RunPlan::of_seed(seed).with_class(class) };
     let mut scenario = Scenario::of(&plan);
     let mut rng = SimRng::new(seed ^ 0xf10e);
@@ -152,6 +152,15 @@ pub(super) fn a_held_batch(seed: u64) -> Scenario {
             script.cancel_after = Some(50 * SECOND);
         }
     }
+    scenario
+}
+
+/// The same without restarts, but the acceptor leaves the cluster, so that the replicas apply their own retention.
+pub(super) fn a_held_batch_without_its_owner(seed: u64) -> Scenario {
+    let mut scenario = a_held_batch(seed);
+    scenario.faults.retain(|(at, _)| *at == 0);
+    let leaves = InjectedFault::Member { at: 0, of: 0, hosts_replicas: true, retired: true, revoked: false };
+    put(&mut scenario, CALM_BEFORE + 20 * SECOND, leaves);
     scenario
 }
 

@@ -1,8 +1,8 @@
 //! Names and describes every scene.
 
 use super::{
-    Scene, away, commands, crashes, data, faults, flows, gaps, jobs, large, loans, long, losses, order, owners, rests,
-    room, rough, schedules, services, slow, speed, stragglers, year,
+    Scene, absences, away, commands, crashes, data, faults, flows, gaps, jobs, large, loans, long, losses, order,
+    owners, rests, room, rough, schedules, services, slow, speed, stragglers, year,
 };
 use crate::class::FaultClass;
 
@@ -396,6 +396,14 @@ pub const ALL: &[Scene] = &[
     Scene { name: "a-large-batch", about: "a batch has more tasks than a device keeps", draw: flows::a_large_batch },
     Scene { name: "a-long-batch", about: "a batch takes longer than the retention", draw: flows::a_long_batch },
     Scene { name: "a-held-batch", about: "results are fetched long after the retention", draw: flows::a_held_batch },
+    Scene {
+        name: "a-held-batch-without-its-owner",
+        about: "as a-held-batch, and the acceptor leaves the cluster",
+        draw: flows::a_held_batch_without_its_owner,
+    },
+    Scene { name: "an-owner-on-holiday", about: "an acceptor is off for long", draw: absences::an_owner_on_holiday },
+    Scene { name: "purges-out-of-order", about: "every second task ends late", draw: absences::purges_out_of_order },
+    Scene { name: "a-device-returns", about: "a device has missed many tasks", draw: absences::a_device_returns },
     Scene { name: "lanes", about: "tasks take turns, and some fail", draw: flows::lanes },
     Scene {
         name: "a-schedule",
@@ -416,6 +424,12 @@ pub const ALL: &[Scene] = &[
     Scene { name: "runs-by-hand", about: "a user starts runs beside long ones", draw: schedules::runs_by_hand },
     Scene { name: "a-paused-schedule", about: "a paused schedule is added again", draw: schedules::a_paused_schedule },
     Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
+    Scene { name: "a-clock-ahead", about: "a clock jumps past due times, and returns", draw: schedules::a_clock_ahead },
+    Scene {
+        name: "edits-by-wrong-clocks",
+        about: "clocks jump while users edit the catalog",
+        draw: year::wrong_clocks,
+    },
     Scene { name: "commands-with-a-volume", about: "commands share a volume that moves", draw: services::with_volume },
     Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
     Scene { name: "service-fixed-port", about: "two revisions need the same port", draw: services::fixed_port },

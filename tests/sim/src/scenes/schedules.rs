@@ -1,6 +1,6 @@
 //! Draws runs in which the devices submit tasks of a schedule when they are due.
 
-use super::{stage, stage_with};
+use super::{jump_ahead, stage, stage_with};
 use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
 use crate::fault::{CALM_BEFORE, InjectedFault};
@@ -149,6 +149,18 @@ pub(super) fn a_paused_schedule(seed: u64) -> Scenario {
     {
         add(&mut scenario, role, Scenario::nothing());
     }
+    scenario
+}
+
+/// Before the first or the second due time, the clock of one of two to four devices is ahead for long enough to act.
+pub(super) fn a_clock_ahead(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 3;
+    let (mut scenario, mut rng) = stage(seed, FaultClass::WallClock, devices, (RUNS + 1) * EVERY / SECOND);
+    due_times(&mut scenario, &mut rng);
+
+    let begin = due_of(&scenario, rng.index(2)) - rng.between(40, 60) * SECOND;
+    let end = begin + rng.between(15, 30) * SECOND;
+    jump_ahead(&mut scenario, rng.index(devices), begin..end, &mut rng);
     scenario
 }
 

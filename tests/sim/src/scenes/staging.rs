@@ -8,6 +8,7 @@ use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{AttemptPattern, TaskScript};
 use rc_scheduler::TimeSpan;
+use std::ops::Range;
 
 /// The devices and tasks that a class draws from a seed, without its faults, and random numbers for the scene.
 pub(super) fn stage(seed: u64, class: FaultClass, devices: usize, seconds: u64) -> (Scenario, SimRng) {
@@ -26,6 +27,14 @@ pub(super) fn stage_with(seed: u64, plan: RunPlan) -> (Scenario, SimRng) {
 pub(super) fn put(scenario: &mut Scenario, at: TrueMicros, fault: InjectedFault) {
     scenario.faults.push((at, fault));
     scenario.faults.sort_by_key(|(at, _)| *at);
+}
+
+/// The wall clock of a device is ahead by minutes to years for a while.
+pub(super) fn jump_ahead(scenario: &mut Scenario, device: usize, time: Range<TrueMicros>, rng: &mut SimRng) {
+    let right_ms = scenario.devices[device].clock.wall_ms;
+    let ahead_ms = rng.pick(&[10, 24 * 60, 30 * 24 * 60, 20 * 365 * 24 * 60]) * 60_000;
+    put(scenario, time.start, InjectedFault::Wall(device, right_ms + ahead_ms));
+    put(scenario, time.end, InjectedFault::Wall(device, right_ms));
 }
 
 /// Moves all submits into the time `within` after the calm beginning.

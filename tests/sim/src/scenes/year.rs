@@ -4,7 +4,7 @@
 //! A [`DAY`] has only the seconds in which something happens, and ended tasks are kept for seven such days.
 
 use super::away::{LAPTOP, leave};
-use super::{put, stage};
+use super::{jump_ahead, put, stage};
 use crate::class::FaultClass;
 use crate::clock::{SECOND, TrueMicros};
 use crate::fault::InjectedFault;
@@ -70,6 +70,29 @@ pub(super) fn days(seed: u64, days: u64) -> Scenario {
             if rng.chance(400_000) {
                 change(&mut scenario, device, any_change(at, &mut rng));
             }
+        }
+    }
+    scenario
+}
+
+/// Two or three devices stay at home for a week. Each day, a user changes the service or the template on a device whose
+/// clock is ahead, and then on any device.
+pub(super) fn wrong_clocks(seed: u64) -> Scenario {
+    const DAYS: u64 = 7;
+    let devices = 2 + seed as usize % 2;
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Partition, devices, DAYS * DAY / SECOND);
+    scenario.scripts.clear();
+    scenario.devices.iter_mut().for_each(|device| (device.slots, device.knows) = (4, (0..devices).collect()));
+    for kind in [SERVICE, 2] {
+        change(&mut scenario, NAS, CatalogChange { at: DAY / 4, kind, verb: CatalogVerb::Add(None) });
+    }
+
+    for begin in (1..DAYS).map(|day| day * DAY) {
+        let wrong = rng.index(devices);
+        jump_ahead(&mut scenario, wrong, begin + 5 * SECOND..begin + 20 * SECOND, &mut rng);
+        for (device, at) in [(wrong, begin + 10 * SECOND), (rng.index(devices), begin + 25 * SECOND)] {
+            let changes = std::iter::repeat_with(|| any_change(at, &mut rng));
+            changes.filter(|it| it.kind != SCHEDULE).take(1).for_each(|it| change(&mut scenario, device, it));
         }
     }
     scenario

@@ -9,7 +9,8 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
 use crate::workload::{ClientOp, ScheduleRole};
 use rc_scheduler::schedule::{
-    Missed, Overlap, RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, done_here, is_left_to_others, turn,
+    ClockHorizon, Missed, Overlap, RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, done_here, is_left_to_others,
+    turn,
 };
 use rc_scheduler::{Fact, FoundTask, Incarnation, Liveness, TaskId, UserCommand, wire};
 
@@ -84,8 +85,12 @@ impl SimWorld {
         let latest = dues.iter().copied().filter(|(due_ms, _)| *due_ms <= now_ms).max();
         let others = self.runs_seen_by(device).into_iter().filter(|(run, _)| Some(*run) != latest.map(|due| due.1));
         let is_busy = others.map(|(_, standing)| standing).any(RunStanding::is_going);
+        let horizon = self.clock_horizon(device);
         let view = self.devices[device].core.as_ref()?.view();
         let clerk = &mut self.clerks[device];
+        if !horizon.includes(clerk.done_ms) {
+            clerk.done_ms = 0;
+        }
         let incarnation = view.incarnation();
         if clerk.since_ms.is_none_or(|(of, _)| of != incarnation) {
             (clerk.since_ms, clerk.since) = (Some((incarnation, now_ms + SETTLE_MS)), self.now + SETTLE_MS * MS);
@@ -116,7 +121,9 @@ impl SimWorld {
 
     /// The logs of all devices have arrived.
     pub(crate) fn logs_arrive(&mut self, device: usize, logs: &[FoundTask]) {
-        let done = logs.iter().filter_map(|found| self.done_by_log(found, device)).max().unwrap_or(0);
+        let horizon = self.clock_horizon(device);
+        let marks = logs.iter().filter_map(|found| self.done_by_log(found, device));
+        let done = marks.filter(|done_ms| horizon.includes(*done_ms)).max().unwrap_or(0);
         let clerk = &mut self.clerks[device];
         (clerk.done_ms, clerk.waits) = (clerk.done_ms.max(done), false);
         match self.due_step(device) {
@@ -133,6 +140,14 @@ impl SimWorld {
             Some((script, ScheduleStep::SkipMissed | ScheduleStep::SkipBusy)) => self.submit_due(device, script + 1),
             _ => {}
         }
+    }
+
+    /// The horizon of a device that asks all devices in reach for the time.
+    fn clock_horizon(&self, device: usize) -> ClockHorizon {
+        let time_of = |device: usize| self.devices[device].clock.read(self.now).wall_ms;
+        let answers =
+            |other: &usize| *other != device && self.devices[*other].is_awake() && self.net.is_open(device, *other);
+        ClockHorizon::new(time_of(device), &Vec::from_iter((0..self.n()).filter(answers).map(time_of)))
     }
 
     /// The due time of a script by the wall clock, as the time zone data of a device put it.

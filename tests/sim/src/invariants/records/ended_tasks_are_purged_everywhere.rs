@@ -1,4 +1,5 @@
 //! After its retention, a task leaves all memories and disks, including tombstones, so that storage is bounded.
+//! Only a device that has left the cluster cannot end the tombstones of its tasks.
 
 use crate::invariants::CheckResult;
 use crate::world::SimWorld;
@@ -10,7 +11,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         let view = core.view();
         let (kept, purged) = (view.kept_tasks(), view.tombstones());
         let (records, tombstones) = (device.disk.records.len(), device.disk.tombstones.len());
-        if kept + purged + records + tombstones > 0 {
+        if kept + records > 0 || purged + tombstones > 0 && !world.left.contains(&true) {
             return Err(format!(
                 "d{index} still has {kept} tasks and {purged} tombstones, its disk {records} and {tombstones}"
             ));
