@@ -1,6 +1,7 @@
 //! Schedules: runs start when they are due on whichever devices are online, once for each due time.
 
 pub(crate) mod missed_runs;
+mod wrong_clocks;
 
 use crate::map::session;
 use crate::trio::{NAMES, PATIENCE, Trio, device, transcript};

@@ -1,5 +1,6 @@
 //! Stores, lists, pauses, runs and removes schedules.
 
+mod clocks;
 mod log;
 mod runner;
 mod runs;
@@ -381,12 +382,18 @@ async fn view<N: NodeApi>(
     spec: &ScheduleSpec,
     log: Option<&ScheduleLog>,
 ) -> ScheduleView {
+    let added_at = known(spec.begun_ms);
+    let spec = &mut spec.clone();
+    if !clocks::horizon(cluster, spec.after_ms).await.includes(spec.after_ms) {
+        spec.count_from(clock::now().wall_ms);
+    }
+
     let now_ms = clock::now().wall_ms.max(spec.after_ms);
-    // A later version may have stored what this one cannot read.
-    let times = spec.due_times().ok().filter(|_| !spec.paused);
-    let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms, NEXT_SHOWN));
     let none = ScheduleLog::default();
     let log = log.unwrap_or(&none);
+    // A later version may have stored what this one cannot read.
+    let times = spec.due_times().ok().filter(|_| !spec.paused);
+    let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms.max(log.mark.done_ms), NEXT_SHOWN));
     let mut runs = seen_runs(cluster, spec, log).await;
     let trouble = ScheduleHealth { spec, log, runs: &runs, now_ms }.trouble();
     let last = runs.pop().map(|seen| seen.view);
@@ -400,7 +407,7 @@ async fn view<N: NodeApi>(
         overlap: spec.overlap.clone(),
         late: spec.late_ms.map(|late_ms| late_ms as f64 / 1_000.0),
         added_by: spec.added_by.clone(),
-        added_at: known(spec.begun_ms),
+        added_at,
         trouble,
         runs: spec.what.clone(),
         next: next.into_iter().map(rfc3339).collect(),

@@ -6,6 +6,7 @@ use crate::jobs::TaskJob;
 use crate::notifier::Notifier;
 use crate::trouble::TroubleReport;
 use rc_node_base::clock;
+use rc_scheduler::schedule::ClockHorizon;
 use rc_scheduler::{TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -192,6 +193,8 @@ impl Notifier {
     pub fn is_recovery(&self, job: &TaskJob, completed_ms: u64) -> bool {
         let state = self.state();
         let open = state.ledger.troubles.get(&job.key).filter(|trouble| trouble.is_open() && job.map.is_none());
-        open.is_some_and(|trouble| trouble.run == job.run || completed_ms > trouble.seen_ms)
+        // No success would be later than a failure by a clock that was ahead.
+        let horizon = ClockHorizon::new(clock::now().wall_ms, &[]);
+        open.is_some_and(|it| it.run == job.run || completed_ms > it.seen_ms || !horizon.includes(it.seen_ms))
     }
 }

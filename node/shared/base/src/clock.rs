@@ -2,12 +2,14 @@
 
 mod confirmation;
 mod correction;
+mod jump;
 mod local_time;
 
 pub use correction::SET_MS;
 
 use confirmation::ClockConfirmation;
 use correction::{ClockCorrection, ClockReading, OFF_MS_MAX, agreed};
+use jump::ClockJumps;
 pub use local_time::LocalTime;
 use rc_scheduler::{ClockTimes, MonoTime};
 use std::path::Path;
@@ -16,6 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// All nodes of a process share the system's clock.
 static CORRECTION: ClockCorrection = ClockCorrection::new();
 static CONFIRMATION: ClockConfirmation = ClockConfirmation::new();
+static JUMPS: ClockJumps = ClockJumps::new();
 
 /// Pause between two looks at [`CONFIRMATION`].
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(20);
@@ -79,6 +82,17 @@ pub fn compare(told: &[u64]) {
         None if own_ms.is_some() && !told.is_empty() => CORRECTION.trust(),
         None => {}
     }
+    JUMPS.compared(at, CORRECTION.apply(at), told);
+}
+
+/// Whether the system's clock was set far from its time since the last [comparison](compare).
+pub fn has_jumped() -> bool {
+    JUMPS.has_jumped(reading())
+}
+
+/// Whether the clock has jumped, and other devices have yet to confirm or correct it. Meanwhile no time counts as passed.
+pub fn is_in_doubt() -> bool {
+    JUMPS.is_in_doubt(reading())
 }
 
 /// The time for clients on this device, if the system's clock, which they would use, is wrong.

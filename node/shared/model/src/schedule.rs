@@ -122,6 +122,14 @@ impl DueTimes {
         last.map(|seconds| seconds * 1_000)
     }
 
+    /// The latest beginning up to `time_ms` that gives the same due times as the present beginning, which is later.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn beginning_before(&self, time_ms: u64) -> u64 {
+        let RecurrenceRule::Every(begun, step) = self.rule else { return time_ms };
+        begun.saturating_sub(begun.saturating_sub(time_ms / 1_000).div_ceil(step) * step) * 1_000
+    }
+
     /// The first `count` due times after `after_ms`.
     #[must_use]
     pub fn upcoming(&self, after_ms: u64, count: usize) -> Vec<u64> {

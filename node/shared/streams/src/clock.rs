@@ -21,6 +21,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// Pauses before the members are asked again after an answer: few may be connected at first.
 const AGAIN: [Duration; 4] =
     [Duration::from_secs(5), Duration::from_secs(60), Duration::from_secs(600), Duration::from_secs(6_000)];
+/// Pause between two comparisons while this device uses a later time than its own: that clock may be the wrong one.
+const BORROWED_AGAIN: Duration = Duration::from_secs(60);
+/// Pause between two looks at whether the clock has jumped.
+const JUMP_PAUSE: Duration = Duration::from_secs(5);
 /// Most members that are asked at a time.
 const ASKED_MAX: usize = 8;
 
@@ -35,7 +39,8 @@ pub async fn serve(mut stream: Box<dyn PeerStream>) {
     }
 }
 
-/// Asks the connected members a few times, and until one tells the time if this device's clock is not set.
+/// Asks the connected members a few times, and until one tells the time if this device's clock is not set. Begins anew
+/// whenever the clock jumps.
 /// `has_members`: the cluster has other members, so [`confirmed`](clock::confirmed) waits for them from now on.
 pub fn learn(network: Weak<dyn PeerNetwork>, has_members: bool) -> impl Future<Output = ()> + Send {
     if has_members {
@@ -44,24 +49,38 @@ pub fn learn(network: Weak<dyn PeerNetwork>, has_members: bool) -> impl Future<O
     ask_repeatedly(network)
 }
 
-async fn ask_repeatedly(network: Weak<dyn PeerNetwork>) {
+async fn ask_repeatedly(weak: Weak<dyn PeerNetwork>) {
     let mut pause = PAUSE_FIRST;
     let mut again = AGAIN.into_iter();
     loop {
-        let Some(network) = network.upgrade() else { return };
+        let Some(network) = weak.upgrade() else { return };
         let is_alone = network.linked().is_empty();
         let told = ask(&*network).await;
         drop(network);
-        clock::compare(&told);
-        if clock::is_confirmation_awaited() {
-            sleep(PAUSE_FIRST).await;
-        } else if is_alone || clock::known_ms().is_none() {
-            sleep(pause).await;
-            pause = (pause * 5 / 4).min(PAUSE_MAX);
-        } else {
-            let Some(next) = again.next() else { return };
-            sleep(next).await;
+        if clock::has_jumped() {
+            (pause, again) = (PAUSE_FIRST, AGAIN.into_iter());
         }
+        clock::compare(&told);
+
+        let wait = if clock::is_confirmation_awaited() {
+            PAUSE_FIRST
+        } else if is_alone || clock::known_ms().is_none() {
+            let longer = (pause * 5 / 4).min(PAUSE_MAX);
+            std::mem::replace(&mut pause, longer)
+        } else if clock::corrected_ms().is_some_and(|used_ms| used_ms > clock::system_ms()) {
+            again.next().map_or(BORROWED_AGAIN, |next| next.min(BORROWED_AGAIN))
+        } else {
+            again.next().unwrap_or(Duration::MAX)
+        };
+        sleep_unless_clock_jumps(wait, &weak).await;
+    }
+}
+
+/// Also ends when the node has stopped.
+async fn sleep_unless_clock_jumps(mut left: Duration, network: &Weak<dyn PeerNetwork>) {
+    while !left.is_zero() && !clock::has_jumped() && network.strong_count() > 0 {
+        sleep(left.min(JUMP_PAUSE)).await;
+        left = left.saturating_sub(JUMP_PAUSE);
     }
 }
 
@@ -76,7 +95,7 @@ pub async fn time_of(network: &dyn PeerNetwork, device: DeviceId) -> Option<u64>
 }
 
 /// The time now, from each member that knows it.
-async fn ask(network: &dyn PeerNetwork) -> Vec<u64> {
+pub async fn ask(network: &dyn PeerNetwork) -> Vec<u64> {
     let exchange = |device| async move { Some((time_of(network, device).await?, Instant::now())) };
     let told = join_all(network.linked().into_iter().take(ASKED_MAX).map(exchange)).await;
     let now =

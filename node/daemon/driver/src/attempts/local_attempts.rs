@@ -488,7 +488,7 @@ fn refusal_before_start(
 ) -> Option<AttemptOutcome> {
     let StartAttempt { task, epoch, .. } = *start;
 
-    if overdue::is_over(&start.spec, clock::now().wall_ms) {
+    if overdue::is_over(&start.spec, clock::now().wall_ms) && !clock::is_in_doubt() {
         let outcome = failed(ErrorClass::Timeout, "not started: the time for it was over".to_owned());
         return Some(outcome.with_own_limit());
     }

@@ -89,6 +89,9 @@ impl Driver {
 
     /// Cancels tasks that have not started in time.
     pub(crate) fn cancel_overdue(&mut self) {
+        if clock::is_in_doubt() {
+            return;
+        }
         for task in self.tasks.take_overdue(clock::now().wall_ms) {
             let view = self.core.view();
             if matches!(view.status(task), Some(Status::Pending | Status::Queued)) {

@@ -192,6 +192,10 @@ impl Driver {
                 self.telemetry.notice_long_run(task, epoch, now, self.core.view());
             }
             self.cancel_overdue();
+            if self.attempts.blobs().take_shortage() || !self.core.view().is_storage_healthy() {
+                self.core.make_room();
+                self.drain();
+            }
             self.telemetry.alerts().tick();
         }
     }

@@ -60,6 +60,12 @@ impl TimedScheduler {
         self.core.note_cpu_demand(self.fed_at, task, milli);
     }
 
+    /// Tells the scheduler that this device is short of space. As after [`Self::handle`], all effects must be polled.
+    pub(crate) fn make_room(&mut self) {
+        self.fed_at = clock::now();
+        self.core.make_room(self.fed_at);
+    }
+
     /// Gives back the memory that the task's attempt has reserved. Takes effect with the next input.
     pub(crate) fn waive_memory(&mut self, task: TaskId) {
         self.core.waive_memory(task);

@@ -91,6 +91,8 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             subsystems.views.serve_in_background(device, Box::new(stream));
         }
         Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,
+        // The later of two clocks counts, so the other device would adopt a jump that this one distrusts.
+        Some(StreamKind::Clock) if rc_node_base::clock::is_in_doubt() => {}
         Some(StreamKind::Clock) => rc_node_streams::clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {

@@ -1,7 +1,9 @@
 //! Reads and writes the logs of the runs of schedules.
 
+use super::clocks::horizon;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
+use rc_node_base::clock;
 use rc_node_model::catalog::{
     CatalogEntry, DoneMark, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, ScheduleSpec, StoredScheduleLog,
 };
@@ -9,6 +11,7 @@ use rc_node_model::problem::ApiProblem;
 use rc_node_model::schedule::DueTimes;
 use rc_node_model::states::SkippedRun;
 use rc_scheduler::TaskId;
+use rc_scheduler::schedule::ClockHorizon;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Runs that a log keeps.
@@ -22,17 +25,25 @@ pub(super) struct ScheduleLog {
     /// The latest runs, oldest first.
     pub(super) runs: Vec<ScheduleRun>,
     pub(super) stored_as: Vec<TaskId>,
+    /// The due times in `runs` that no clock in use has reached.
+    pub(super) early_ms: BTreeSet<u64>,
 }
 
 /// The logs of all schedules, by the schedule's id.
 pub(super) async fn logs<N: NodeApi>(
     cluster: &ClusterOperations<N>,
 ) -> Result<BTreeMap<String, ScheduleLog>, ApiProblem> {
+    let versions = cluster.catalog().versions::<ScheduleLogKind>().await?;
+    let marks = versions.iter().map(|it| it.metadata.mark.done_ms);
+    let runs = versions.iter().flat_map(|it| &it.metadata.runs).map(|run| run.at_ms.max(run.due_ms.unwrap_or(0)));
+    let latest_ms = marks.chain(runs).max().unwrap_or(0);
+    let horizon = horizon(cluster, latest_ms).await;
+
+    let now_ms = clock::now().wall_ms;
     let mut logs: BTreeMap<String, ScheduleLog> = BTreeMap::new();
-    for CatalogEntry { stored_as, metadata: stored, .. } in cluster.catalog().versions::<ScheduleLogKind>().await? {
+    for CatalogEntry { stored_as, metadata: stored, .. } in versions {
         let log = logs.entry(stored.schedule).or_default();
-        log.mark = log.mark.max(stored.mark);
-        log.runs.extend(stored.runs);
+        log.add(stored.mark, stored.runs, horizon, now_ms);
         log.stored_as.push(stored_as);
     }
     logs.values_mut().for_each(ScheduleLog::tidy);
@@ -45,6 +56,27 @@ impl ScheduleLog {
         // An earlier version of the schedule may have had another zone.
         let offset_s = if self.mark.done_ms > spec.begun_ms { self.mark.offset_s } else { None };
         times.done_after(self.mark.done_ms, offset_s).max(spec.after_ms)
+    }
+
+    /// Adds a stored version, without the times of a clock that was ahead (rule 32f).
+    fn add(&mut self, mark: DoneMark, runs: Vec<ScheduleRun>, horizon: ClockHorizon, now_ms: u64) {
+        if horizon.includes(mark.done_ms) {
+            self.mark = self.mark.max(mark);
+        }
+
+        for mut run in runs {
+            match run.due_ms {
+                Some(done_ms) if horizon.includes(done_ms) => {
+                    self.mark = self.mark.max(DoneMark { done_ms, ..DoneMark::default() });
+                }
+                due_ms => self.early_ms.extend(due_ms),
+            }
+            if !horizon.includes(run.at_ms) {
+                // It stays in the history, before the runs that are to come.
+                run.at_ms = now_ms.saturating_sub(1);
+            }
+            self.runs.push(run);
+        }
     }
 
     /// Orders the runs, and drops repeated and old ones.
@@ -120,6 +152,21 @@ mod tests {
         let mut log = ScheduleLog { runs: vec![missed, left_out, done.clone()], ..ScheduleLog::default() };
         log.tidy();
         assert_eq!(log.runs, [done]);
+    }
+
+    #[test]
+    fn a_due_time_that_no_clock_has_reached_is_not_the_latest_one() {
+        let (now_ms, early_ms) = (2_000, 9_000_000);
+        let read = |others_ms: &[u64]| {
+            let mut log = ScheduleLog::default();
+            let mark = DoneMark { done_ms: early_ms, ..DoneMark::default() };
+            log.add(mark, vec![run(1_000), run(early_ms)], ClockHorizon::new(now_ms, others_ms), now_ms);
+            log.runs.push(run(now_ms));
+            log.tidy();
+            (log.mark.done_ms, Vec::from_iter(log.runs.iter().filter_map(|run| run.due_ms)))
+        };
+        assert_eq!(read(&[now_ms]), (1_000, vec![1_000, early_ms, now_ms]));
+        assert_eq!(read(&[early_ms]).0, early_ms, "that clock is still ahead");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! rules in `scheduler/src/schedule.rs` decide which of them acts.
 
 use super::ScheduleOperations;
+use super::clocks::horizon;
 use super::log::{ScheduleLog, logs};
 use super::runs::{make_way, seen_runs, with_ends};
 use super::trouble::ScheduleHealth;
@@ -11,7 +12,9 @@ use crate::handle::local_schedules::ON_STANDBY;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
-use rc_node_model::catalog::{CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
+use rc_node_model::catalog::{
+    CatalogEntries, CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries,
+};
 use rc_node_model::compat::is_before_0_3;
 use rc_node_model::problem::{ApiProblem, ErrorCode, SOFTWARE_UNAVAILABLE};
 use rc_node_model::states::{SkippedRun, StateWord};
@@ -39,6 +42,8 @@ struct ScheduleProgress {
     look: (u64, TaskId),
     /// The version whose mark is known to be complete.
     marked: TaskId,
+    /// The latest time, of this device or in the log, from which all this follows.
+    latest_ms: u64,
 }
 
 /// The state of the runner on this device.
@@ -47,6 +52,8 @@ struct ScheduleRunner {
     /// Since when it has known what the others do, in milliseconds since 1970.
     since_ms: u64,
     known: HashMap<String, ScheduleProgress>,
+    /// The versions that a clock that was ahead has stored, with the time at which this device has noticed that.
+    noticed_ms: HashMap<TaskId, u64>,
 }
 
 impl<N: NodeApi> ScheduleOperations<'_, N> {
@@ -59,14 +66,15 @@ impl<N: NodeApi> ScheduleOperations<'_, N> {
             let now = clock::now();
             let now_ms = now.wall_ms;
             runner.since_ms = now_ms.saturating_sub(now.mono.since(here.since).as_ms()) + SETTLE_MS;
-            // Without a time from any clock that was set, nothing is due.
-            let knows = here.is_synced && clock::known_ms().is_some();
+            // Without a time from any clock that was set, nothing is due; nor by a clock that has just jumped.
+            let knows = here.is_synced && clock::known_ms().is_some() && !clock::is_in_doubt();
             let mut next_ms = now_ms + if knows { PAUSE_MS_MAX } else { PAUSE_MS_AGAIN };
             let mut logs = None;
             let mut stored =
                 newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
             let on_standby = here.stored.iter().filter(|(_, turn)| *turn == ON_STANDBY);
             on_standby.for_each(|(report, _)| stored.retain(|_, schedule| schedule.stored_as != report.id));
+            runner.drop_wrong_times(self.cluster, &mut stored).await;
 
             for schedule in stored.values() {
                 let Some((report, turn)) = here.stored.iter().find(|(report, _)| report.id == schedule.stored_as)
@@ -97,6 +105,27 @@ impl<N: NodeApi> ScheduleOperations<'_, N> {
 }
 
 impl ScheduleRunner {
+    /// Forgets what this device has concluded from a clock that was ahead, and lets the schedules that such a clock has
+    /// stored begin now (rule 32f).
+    async fn drop_wrong_times<N: NodeApi>(
+        &mut self,
+        cluster: &ClusterOperations<N>,
+        stored: &mut CatalogEntries<ScheduleKind>,
+    ) {
+        let latest_of = |it: &ScheduleEntry| {
+            self.known.get(&it.metadata.id).map_or(0, |known| known.latest_ms).max(it.metadata.after_ms)
+        };
+        let latest_ms = stored.values().map(latest_of).max().unwrap_or(0);
+        let horizon = horizon(cluster, latest_ms).await;
+
+        self.known.retain(|_, known| horizon.includes(known.latest_ms));
+        self.noticed_ms.retain(|_, noticed_ms| horizon.includes(*noticed_ms));
+        for schedule in stored.values_mut().filter(|it| !horizon.includes(it.metadata.after_ms)) {
+            let noticed_ms = self.noticed_ms.entry(schedule.stored_as).or_insert_with(|| clock::now().wall_ms);
+            schedule.metadata.count_from(*noticed_ms);
+        }
+    }
+
     /// Judges the schedules whose state may have changed, and returns when to do so again.
     async fn look_for_trouble<N: NodeApi>(
         &mut self,
@@ -127,6 +156,7 @@ impl ScheduleRunner {
                     ScheduleOperations::new(cluster).schedule_trouble_seen(name, trouble.as_ref());
                 }
 
+                known.latest_ms = known.latest_ms.max(now_ms).max(log.mark.done_ms).max(spec.after_ms);
                 known.look = (health.next_look_ms(), *stored_as);
                 let is_rare = health.is_rare();
                 let runs = with_ends(runs);
@@ -194,6 +224,7 @@ impl ScheduleRunner {
         }
 
         let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
+        known.latest_ms = known.latest_ms.max(now_ms).max(log.mark.done_ms);
         known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
         sight.done_ms = known.done_ms;
         if sight.done_ms < sight.due_ms && is_left_to_others(cluster, schedule, &work()?).await {

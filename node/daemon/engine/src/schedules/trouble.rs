@@ -6,6 +6,7 @@ use rc_node_base::calendar::timestamp::known;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ScheduleTrouble, is_bad_end};
 use rc_node_model::catalog::{ScheduleRun, ScheduleSpec};
+use rc_node_model::schedule::show_here;
 use rc_node_model::states::SkippedRun;
 use rc_scheduler::Status;
 use rc_scheduler::schedule::{Overlap, RunStanding};
@@ -34,7 +35,11 @@ fn trouble(kind: &str, seen: &SeenRun, what: &str) -> ScheduleTrouble {
 impl ScheduleHealth<'_> {
     /// The most urgent trouble. A paused schedule has none.
     pub(super) fn trouble(&self) -> Option<ScheduleTrouble> {
-        self.overdue().or_else(|| self.late()).or_else(|| self.last_end()).filter(|_| !self.spec.paused)
+        self.overdue()
+            .or_else(|| self.late())
+            .or_else(|| self.early())
+            .or_else(|| self.last_end())
+            .filter(|_| !self.spec.paused)
     }
 
     /// Whether an earlier trouble is over if there is none now. A late run that was cancelled has mended nothing.
@@ -111,6 +116,17 @@ impl ScheduleHealth<'_> {
         let state = if seen.standing == RunStanding::Running { "still runs" } else { "still waits" };
         let after = show_duration(Duration::from_millis(self.spec.late_ms.unwrap_or(LATE_MS)));
         Some(trouble(ScheduleTrouble::LATE, seen, &format!("a run {state} after {after}")))
+    }
+
+    /// The last run was started for a due time that has not come, which then gets no run of its own.
+    fn early(&self) -> Option<ScheduleTrouble> {
+        let seen = self.runs.last()?;
+        let due_ms = seen.run.due_ms.filter(|due_ms| self.log.early_ms.contains(due_ms))?;
+        let detail = format!(
+            "the run for {} came too early: a device's clock was ahead, or the clock of this device is behind",
+            show_here(due_ms)
+        );
+        Some(ScheduleTrouble::new(ScheduleTrouble::MISSED, detail).of_run(&seen.view))
     }
 
     fn last_end(&self) -> Option<ScheduleTrouble> {

@@ -90,7 +90,7 @@ impl LatestRevision {
 
     /// Whether its author has seen it fail at a terminal, and still has time to mend it.
     pub(crate) fn is_attended(&self) -> bool {
-        let is_recent = u128::from(clock::now().wall_ms.saturating_sub(self.revision)) < WATCHED_TIME.as_millis();
+        let is_recent = u128::from(clock::now().wall_ms.abs_diff(self.revision)) < WATCHED_TIME.as_millis();
         self.has_failed_in_sight() && self.revision == self.current && is_recent
     }
 

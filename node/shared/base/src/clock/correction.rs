@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard};
 pub const SET_MS: u64 = 1_704_067_200_000;
 
 /// A clock that differs more from those of the others is wrong: one hour.
-pub(super) const OFF_MS_MAX: u64 = 3_600_000;
+pub(super) const OFF_MS_MAX: u64 = rc_scheduler::schedule::OUTVOTED_MS;
 
 /// The system's clocks at one moment, in milliseconds.
 #[derive(Debug, Clone, Copy)]
@@ -27,7 +27,7 @@ impl ClockReading {
     }
 
     /// When the device was started, by its own clock. It changes when somebody sets the clock.
-    const fn began_ms(self) -> u64 {
+    pub(super) const fn began_ms(self) -> u64 {
         self.wall_ms.saturating_sub(self.mono_ms)
     }
 }

@@ -69,6 +69,15 @@ impl ScheduleSpec {
         }
     }
 
+    /// Lets the due times after `after_ms` count, for a schedule that a clock that was ahead has stored (rule 32f).
+    #[doc(hidden)]
+    pub fn count_from(&mut self, after_ms: u64) {
+        if let Some(times) = self.due_times().ok().filter(|_| self.begun_ms > after_ms) {
+            self.begun_ms = times.beginning_before(after_ms);
+        }
+        self.after_ms = after_ms;
+    }
+
     /// The due times.
     pub fn due_times(&self) -> Result<DueTimes, InvalidRequest> {
         DueTimes::read(&self.when, self.zone_name(), self.begun_ms)

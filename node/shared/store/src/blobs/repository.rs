@@ -377,6 +377,14 @@ impl BlobRepository {
         self.0.store.usage()
     }
 
+    /// Whether blobs that cannot be evicted fill nine tenths of the store, or have left no room for another blob since
+    /// the last call.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn take_shortage(&self) -> bool {
+        self.0.store.take_shortage()
+    }
+
     /// The statistics of the repository.
     #[must_use]
     pub fn stats(&self) -> BlobStats {

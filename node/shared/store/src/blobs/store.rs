@@ -147,6 +147,8 @@ pub(super) struct BlobStore {
     journal_lines: Mutex<Option<usize>>,
     /// The bytes that gave way at the last collection.
     evictable: AtomicU64,
+    /// A blob has been refused for lack of room since the last look.
+    has_refused: AtomicBool,
     unsynced: Mutex<HashMap<BlobHash, UnsyncedBlob>>,
     /// Held while the file of a blob leaves the store or returns. Taken before `unsynced`.
     lending: Mutex<()>,
@@ -180,6 +182,7 @@ impl BlobStore {
             files: RwLock::default(),
             journal_lines: Mutex::new(lines),
             evictable: AtomicU64::new(0),
+            has_refused: AtomicBool::new(false),
             unsynced: Mutex::default(),
             lending: Mutex::default(),
             named_shards: std::array::from_fn(|_| AtomicBool::new(false)),

@@ -72,6 +72,11 @@ impl BlobStore {
         sums
     }
 
+    pub(in crate::blobs) fn take_shortage(&self) -> bool {
+        let kept = self.index().used.saturating_sub(self.evictable_bytes());
+        self.has_refused.swap(false, Ordering::Relaxed) || kept > self.limits.bytes_max / 10 * 9
+    }
+
     pub(in crate::blobs) fn evictable_bytes(&self) -> u64 {
         self.evictable.load(Ordering::Relaxed)
     }

@@ -68,6 +68,7 @@ impl SpaceReservation {
             let Some(evicted) = index.evict(for_limit.max(for_disk)) else {
                 let asked = more.max(BLOB_BYTES_MIN);
                 let evictable = index.survey();
+                store.has_refused.fetch_or(total <= store.limits.bytes_max, Ordering::Relaxed);
                 return Err(if for_disk > evictable {
                     BlobError::NoSpace { free: free + evictable, asked }
                 } else {
