@@ -15,12 +15,12 @@ const fn at(seconds: u64) -> TrueMicros {
 fn kept_at(world: &mut SimWorld, seconds: u64) -> usize {
     world.run_until(at(seconds));
     assert_eq!(world.failure, None);
-    world.devices[REPLICA].core.as_ref().unwrap().view().kept_tasks()
+    world.devices[REPLICA].core.as_ref().expect("the replica runs").view().kept_tasks()
 }
 
 /// Three devices with four tasks, whose acceptor is off from the first second to the fortieth at least.
 fn holiday() -> Scenario {
-    scenes::draw("an-owner-on-holiday", 1).unwrap()
+    scenes::draw("an-owner-on-holiday", 1).expect("a known scene")
 }
 
 #[test]
