@@ -397,6 +397,23 @@ mod tests {
     }
 
     #[test]
+    fn an_update_marks_a_snapshot_after_a_service_of_a_clock_that_was_ahead() {
+        let here = VolumeSituation::default();
+        let mut state = VolumeState::default();
+        state.declare(VolumeSettings::default(), &here.me, &here);
+        state.filled(1, state.ledger.note.clone().unwrap(), None);
+
+        // The first service, a service of another name, its restart, and its update.
+        for (run, (revision, command)) in (1..).zip([(u64::MAX / 2, 1), (100, 1), (200, 1), (300, 2)]) {
+            state.begin_use_at(VolumeUser::Replica(revision, command), 1_000);
+            state.snapshot_made((BlobRef { hash: crate::BlobHash([run; 32]), bytes: 1 }, 1), true, &here);
+        }
+
+        let marked = state.ledger.history().filter(|it| it.is_before_update).map(|it| it.number);
+        assert_eq!(Vec::from_iter(marked), [3]);
+    }
+
+    #[test]
     fn the_last_snapshots_of_hours_and_days_stay() {
         let days = [37, 61, 85, 109, 133, 157];
         assert_eq!(kept_hours(1), Vec::from_iter((0..=24).chain(days)));

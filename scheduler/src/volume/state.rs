@@ -5,6 +5,7 @@ use super::situation::{DeviceCondition, VolumePeer, VolumeSituation, VolumeUser}
 use super::split::SplitFacts;
 use crate::blob::BlobRef;
 use crate::id::DeviceId;
+use crate::schedule::ClockHorizon;
 use crate::task::TaskSpec;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -214,6 +215,19 @@ impl VolumeState {
             let count = snapshot.holdings.entry(me).or_default();
             *count = count.saturating_add(1);
         }
+    }
+
+    /// Like [`Self::begin_use`], at this time. A revision from a clock that was ahead does not make later ones look old.
+    pub fn begin_use_at(&mut self, user: VolumeUser, wall_ms: u64) {
+        let horizon = ClockHorizon::new(wall_ms, &[]);
+        self.begin_use(match user {
+            VolumeUser::Replica(revision, command)
+                if horizon.includes(revision) && !horizon.includes(self.ledger.revision) =>
+            {
+                VolumeUser::Replica(self.ledger.revision.saturating_add(1), command)
+            }
+            user => user,
+        });
     }
 
     /// A command is about to get the current directory.

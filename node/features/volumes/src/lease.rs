@@ -110,7 +110,7 @@ impl VolumeRegistry {
         volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
         volume.node.offer_changed.notify_one();
         let begin = move |state: &mut VolumeState, _: &_| {
-            state.begin_use(kind);
+            state.begin_use_at(kind, rc_node_base::clock::now().wall_ms);
             state.directory.iter_mut().zip(revision).for_each(|(directory, revision)| directory.revision = revision);
         };
         volume.change(ChangeOrigin::Own, begin).await?;
