@@ -255,3 +255,35 @@ fn the_last_of_six_devices_knows_every_schedule() {
     lan.devices[..5].iter_mut().for_each(|device| device.kill());
     assert_eq!(rows(&lan, 5, &["schedule", "ls"]).len(), 12);
 }
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn the_attempt_that_is_ahead_goes_on_after_a_gap_in_the_wifi() {
+    let mut lan = Lan::new(3, crate::testbed::net::Family::Both);
+    // With such speeds, the first attempt is ahead however long the gap takes.
+    let speed = |name: &str| if name == "cellar" { "--speed=1000" } else { "--speed=10" };
+    lan.start_cluster(|name| vec!["--allow=command".to_owned(), speed(name).to_owned()]);
+    let sleep = format!("sleep 900.{}", std::process::id());
+    let until_processes = |count: usize| {
+        until(&format!("{count} attempts run"), PATIENCE, || {
+            let pids = lan.hosts[LAPTOP].run_as_root(&format!("pgrep -fx '{sleep}' || true"));
+            if pids.lines().count() == count { Ok(pids) } else { Err(pids) }
+        })
+        .0
+    };
+
+    lan.hosts[LAPTOP].run("rc-node policy pause; rc-node peers pause barn");
+    let id = lan.hosts[LAPTOP].run(&format!("rc-node exec --detach -- sh -c '{sleep} & wait; echo $RC_DEVICE'"));
+    let first = until_processes(1);
+    lan.hosts[LAPTOP].run("rc-node peers resume barn");
+
+    lan.net.link_down(PI);
+    until_processes(2);
+    lan.net.link_up(PI);
+    assert_eq!(until_processes(1), first);
+
+    lan.hosts[LAPTOP].run_as_root(&format!("kill {first}"));
+    let said = lan.hosts[LAPTOP].say(&format!("rc-node attach {id}"));
+    assert_eq!(said.out, "cellar\n", "{said:?}");
+    assert!(said.err.contains("attempt on barn") && !said.err.contains("attempt on cellar"), "{said:?}");
+}

@@ -88,6 +88,9 @@ impl<'a> DiscardedAttempt<'a> {
                 (RerunCause::SlowDevice, "it was interrupted, so another device took over")
             }
             _ if self.is_copied => (RerunCause::SlowDevice, "it was late, so another device took over"),
+            Some(LeaseEnd::Released(ReleaseReason::Superseded)) => {
+                (RerunCause::LostDevice, "it was stopped for the attempt on another device")
+            }
             Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
             _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
         })
@@ -104,13 +107,22 @@ pub(super) fn attempt_leases(record: &FactRecord) -> Vec<LeasedFact> {
 
     let mut attempts = Vec::new();
     for (index, &lease) in leases.iter().enumerate() {
-        let is_continued =
-            leases.get(index + 1).is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none();
-        if !is_continued {
+        let later = &leases[index + 1..];
+        let goes_on =
+            later.first().is_some_and(|next| next.continues(lease)) || later.iter().any(|it| keeps(it, lease));
+        if !goes_on || close_of(lease, record).is_some() {
             attempts.push(*lease);
         }
     }
     attempts
+}
+
+/// Whether the holder of an open lease has kept its attempt under a later one (rules 27c, 27h). An attempt that had ended
+/// would have closed its lease, unless the node was started again.
+fn keeps(later: &LeasedFact, earlier: &LeasedFact) -> bool {
+    later.copy_of.or(earlier.copy_of).is_none()
+        && (later.by, later.to, later.to_inc.boots) == (earlier.to, earlier.to, earlier.to_inc.boots)
+        && (later.attempt, later.losses) == (earlier.attempt, earlier.losses.saturating_add(1))
 }
 
 /// The device that received a lease.
