@@ -74,7 +74,7 @@ fn a_command_that_waits_for_a_slot_is_cancelled_and_attach_delivers_the_others()
     films.finish();
     until_results_wait(&place);
 
-    place.run("rc-node attach films");
+    place.fails("rc-node attach films", "with --resume does the rest");
     assert_eq!((completed_count(&place), place.ok("ls").lines().count()), (2, 2));
     films.until(0, 0);
 }

@@ -70,7 +70,9 @@ pub(crate) async fn attach(
         }
         // The commands of a stopped `map` that were never sent are nowhere else in the exit code.
         Ok(if code == 0 && has_unsent_or_failed_files(&job) {
-            report_end(session, &job.batch_id, &name).await?.max(1)
+            let code = report_end(session, &job.batch_id, &name).await?.max(1);
+            ProgressReporter::stderr().notice("rc-node: the same `map` with --resume does the rest");
+            code
         } else {
             code
         })

@@ -172,7 +172,8 @@ impl MapReport {
         if self.ended() > 0 && self.suspended.is_none() {
             text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));
         }
-        text.push_str(&outlook(self.job.as_ref().filter(|_| is_final), self.suspended.as_deref()));
+        let job = if is_final && self.handled() < total { self.job.as_ref() } else { None };
+        text.push_str(&outlook(job, self.suspended.as_deref()));
         self.progress.tell(&text, "");
     }
 
