@@ -127,21 +127,25 @@ fn a_command_with_several_names_of_a_file_has_one_file() {
 }
 
 #[test]
-fn lines_for_two_copies_of_a_file_are_merged() {
+fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
     let desk = NodeWithWorkDir::new();
-    let appends = "sh -c 'for name in a b; do echo x | tee -a $name; done >/dev/null'";
+    let exec = |flags: &str, line: &str| format!("rc-node exec --in a --in b {flags} -- sh -c '{line}'");
+    let appends = "for name in a b; do echo x | tee -a $name; done >/dev/null";
     let cases = [
-        (format!("rc-node exec --in a --in b --out '?' -- {appends}"), "0 x x"),
-        (format!("rc-node exec --in a --in b --out a --out b --idempotency-key k -- {appends}"), "0 x x"),
-        (format!("rc-node exec --in a --in b --out '?' -- {appends}; rc-node result last --out . >&2"), "0 x x"),
-        (
-            "rc-node exec --in a --in b --out '?' -- sh -c 'echo x | tee -a a; echo y | tee -a b' >&2".to_owned(),
-            "0 x y",
-        ),
+        (exec("--out '?'", appends), "0 x x"),
+        (exec("--out '?'", appends) + "; rc-node result last --out . >&2", "0 x x"),
+        (exec("--out '?'", "echo x | tee -a a; echo y | tee -a b") + " >&2", "0 x y"),
+        (exec("--out '?'", "seq 0 1 >a; seq 0 1 >b"), "0 1"),
+        (exec("--out '?' --idempotency-key k", "seq 0 1 >a; seq 0 1 >b"), "0 1"),
+        (exec("--out '?'", "for name in a b; do grep -q x $name || echo x >>$name; done"), "0 x"),
+        (exec("--out a --out b", "echo x | tee -a a >&2; cp a b"), "0 x"),
+        (exec("--out a --out b", "sort b >a; sort a >b"), "0"),
+        (exec("--out a --out b", "touch a b; gzip -k a"), "0"),
+        (exec("--out a --out b", "date +%N | tee a b") + " >out; cmp out a; echo 0 >a", "0"),
         ("rc-node map 'echo x | tee -a {} >&2; cp {} b' a".to_owned(), "0 x"),
     ];
     for (number, (script, printed)) in cases.iter().enumerate() {
-        let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b");
+        let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b; set -e");
         assert_eq!(desk.run(&format!("{prepare}; {script}; test a -ef b; cat a")), *printed, "{script}");
     }
 }

@@ -45,7 +45,7 @@ pub use remarks::{CommandRemark, SentInputs, failure_hint, interruptions, remark
 pub use removal::{RemovedPaths, is_database_part};
 pub use rights::move_rights;
 pub use room::NO_ROOM_HINT;
-pub use same_files::{RemainingFiles, drop_repeated_results, merge_added_lines};
+pub use same_files::{RemainingFiles, drop_repeated_results};
 pub use save::{FileSaver, backup_notice, removal_notice, why_none};
 pub use stayed::{COMPARED_BYTES, GivenFlags, unfound_program};
 pub use waiting::WaitingResults;

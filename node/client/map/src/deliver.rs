@@ -485,7 +485,9 @@ impl<'a> ResultCommit<'a> {
         Ok(added > 0)
     }
 
-    fn carry_out(&mut self, PlannedResult { plan, arrival }: PlannedResult<'_>) -> Result<(), CliError> {
+    fn carry_out(&mut self, result: PlannedResult<'_>) -> Result<(), CliError> {
+        let PlannedResult { plan, arrival } = self.keep_lines_of_other_name(result);
+
         // Only a plan that changes the local file has a basis. The others set the result aside, or drop it.
         if let Some(basis) = plan.basis() {
             return self.put(basis, arrival, plan);

@@ -10,7 +10,7 @@ use crate::system;
 use crate::system::{database_log, hash_of};
 use rc_node_base::file_details::{BytePath, MODE_BITS};
 use rc_node_undo::{ChangeMethod, FileChange, RunJournal};
-use std::io::{BufRead, Read, Write};
+use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -229,15 +229,6 @@ impl FetchedFile {
     pub(super) fn replace_content(&mut self, content: &[u8]) -> Result<(), FilesError> {
         let draft = TempDownload::write(&self.path, content)?;
         self.content = FetchedContent { blob: blake3::hash(content).to_hex().to_string(), draft: Some(draft) };
-        Ok(())
-    }
-
-    /// Appends to the fetched content.
-    pub(super) fn extend_content(&mut self, more: &[u8]) -> Result<(), FilesError> {
-        let Some(draft) = &self.content.draft else { return Ok(()) };
-        let appended = fs::File::options().append(true).open(&draft.path).and_then(|mut file| file.write_all(more));
-        let hash = appended.and_then(|()| hash_of(&draft.path));
-        self.content.blob = hash.map_err(|error| FilesError::file("write", self.path.display(), &error))?;
         Ok(())
     }
 

@@ -4,14 +4,10 @@
 //!   Making both changes here would remove the only copy.
 //! - `log` and `twin` are hard links. `echo x >> log` leaves two results with a further line each. Adding the line for
 //!   both would add it twice.
-//! - The command had a copy for each of the two, and has added a line to both. Writing one result after the other would
-//!   keep only the second line.
 
 use super::FetchedFile;
 use super::draft::{TempDownload, directory_of};
 use super::fetch::{OutputFiles, device_path};
-use crate::FilesError;
-use crate::describe::SentFile;
 use crate::system::{FileId, id_of};
 use rc_node_base::disks::disk_names::folded;
 use std::collections::{HashMap, HashSet};
@@ -108,42 +104,4 @@ pub fn drop_repeated_results<R: Ord>(
         repeated.extend(names.iter().skip(1).map(|result| result.path.clone()));
     }
     results.retain(|result| !repeated.contains(&result.path));
-}
-
-/// Merges the results that are copies of one local file, each with further lines. The first one gets the lines of all.
-///
-/// Equal lines count twice only if the user has named both paths as inputs to change (`is_chosen`). Otherwise a command such
-/// as `cp log out/` may have written the second copy.
-pub fn merge_added_lines<'a>(
-    results: &mut Vec<FetchedFile>,
-    sent: impl Fn(&FetchedFile) -> Option<&'a SentFile>,
-    is_chosen: impl Fn(&FetchedFile) -> bool,
-) -> Result<(), FilesError> {
-    let mut by_file = HashMap::<_, Vec<_>>::new();
-    if results.len() > 1 {
-        for (at, result) in results.iter().enumerate() {
-            if let Some(sent) = sent(result)
-                && let Some(id) = id_of(&result.path)
-            {
-                by_file.entry((id, &sent.blob)).or_default().push(at);
-            }
-        }
-    }
-
-    let mut merged = HashSet::new();
-    for ((_, sent), copies) in by_file.into_iter().filter(|(_, copies)| copies.len() > 1) {
-        let mut grown = copies.into_iter().filter_map(|at| Some((at, results[at].added_lines(sent)?)));
-        let Some((first, first_lines)) = grown.next() else { continue };
-
-        let mut further_lines = Vec::new();
-        for (at, lines) in grown {
-            if lines != first_lines || (is_chosen(&results[first]) && is_chosen(&results[at])) {
-                further_lines.extend(lines);
-            }
-            merged.insert(results[at].path.clone());
-        }
-        results[first].extend_content(&further_lines)?;
-    }
-    results.retain(|result| !merged.contains(&result.path));
-    Ok(())
 }

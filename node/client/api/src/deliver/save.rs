@@ -14,7 +14,7 @@ use super::plan::{EarlierDelivery, FileHistory};
 use super::receipt::JobReceipt;
 use super::{FilePlan, FileRecord, InputState, WaitingResults};
 use super::{ForeignBuilder, LocalContent, RemovalRefusal, ResultTerms, ResultWriter};
-use super::{RemovedPaths, device_path, drop_repeated_results, merge_added_lines, write_link};
+use super::{RemovedPaths, device_path, drop_repeated_results, write_link};
 use crate::ClientPolicy;
 use crate::LocalNode;
 use crate::client::{ApiClient, ClientError};
@@ -292,8 +292,6 @@ impl<'a> FileSaver<'a> {
         seen: &BTreeMap<BytePath, SentFile>,
     ) -> Result<AppliedChanges, FilesError> {
         drop_repeated_results(&mut arrivals, left, |arrival| dir.is_log(arrival));
-        merge_added_lines(&mut arrivals, |arrival| seen.get(&arrival.name), |_| true)?;
-
         let directories = left.directories()?;
         let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
         let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));

@@ -67,8 +67,8 @@ impl SentFile {
 /// Finds the sent files whose local paths lead to one file. Marks them, and returns the value of [`InputDetails::twins`].
 /// A path that is sent under two names gives two copies, so it has no twins.
 ///
-/// Pass only the files that come back under their own names. Others stay copies, because a hard link has effects of its own:
-/// `sort orig > a` empties both names.
+/// Pass only the files that may come back under their own names. Others stay copies, because a hard link has effects of its
+/// own: `sort orig > a` empties both names.
 pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
     let mut by_file = BTreeMap::<_, Vec<usize>>::new();
     for (at, (path, sent)) in files.iter().enumerate().filter(|_| files.len() > 1) {

@@ -381,9 +381,9 @@ impl CommandSpec {
 
         let mut sent: Vec<_> =
             self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
-        let fetched = self.ins.iter().zip(&mut sent).filter(|(input, _)| self.outs.contains(&input.name));
-        let local = fetched.filter_map(|(input, sent)| Some((input.source.path()?, sent)));
-        let twins = find_twins(local.filter(|(path, sent)| sent.has_name_of(path)).collect());
+        let local = self.ins.iter().zip(&mut sent).filter_map(|(input, sent)| Some((input.source.path()?, sent)));
+        let may_return = local.filter(|(path, sent)| !self.outs.is_empty() && sent.has_name_of(path));
+        let twins = find_twins(may_return.collect());
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
         if let Some(folder) = self.folder_input() {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();

@@ -2,7 +2,7 @@
 
 use super::{GivenFile, PlannedResult, ResultCommit};
 use rc_node_client::ShortHash;
-use rc_node_client::deliver::{FetchedFile, FileRecord, LocalContent, OverwriteBasis};
+use rc_node_client::deliver::{FetchedFile, FilePlan, FileRecord, LocalContent, OverwriteBasis};
 use rc_node_client::describe::NO_HASH;
 use rc_node_client::describe::template::FileAccess;
 use rc_node_client::system::hash_of;
@@ -139,6 +139,25 @@ impl<'a> ResultCommit<'a> {
 
         let plan = self.work.writer.plan(&mut arrival, &record);
         PlannedResult { plan, arrival }
+    }
+
+    /// The command may have had two copies of one local file, and have added lines to each. Once the first is written, the
+    /// second only adds its lines. A second copy with the same content adds none: a command such as `cp` has written both.
+    pub(super) fn keep_lines_of_other_name<'p>(&self, mut result: PlannedResult<'p>) -> PlannedResult<'p> {
+        let FilePlan::Write(basis @ OverwriteBasis::Seen(_)) = result.plan else { return result };
+        let arrival = &mut result.arrival;
+        let is_written =
+            self.given_at(&arrival.path).is_some_and(|given| given.before.stamp != ShortHash::stamp_at(&arrival.path));
+        if !is_written || hash_of(&arrival.path).is_ok_and(|hash| hash == arrival.content.blob) {
+            return result;
+        }
+
+        let is_earlier_result = false;
+        let as_log = FileRecord::compared(LocalContent::Edited, basis, is_earlier_result).into_log();
+        if matches!(self.work.writer.plan(arrival, &as_log), FilePlan::AppendNewLines) {
+            result.plan = FilePlan::AppendNewLines;
+        }
+        result
     }
 
     /// Whether an earlier process has written this result, and the file has changed since.

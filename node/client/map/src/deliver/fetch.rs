@@ -7,7 +7,7 @@ use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, is_optional_out};
 use rc_node_client::FilesError;
 use rc_node_client::deliver::{
-    FetchedFile, FileDestination, OutputFiles, device_path, drop_repeated_results, merge_added_lines, not_requested,
+    FetchedFile, FileDestination, OutputFiles, device_path, drop_repeated_results, not_requested,
 };
 use rc_node_client::describe::template::FileAccess;
 use std::path::Path;
@@ -41,8 +41,6 @@ impl ResultCommit<'_> {
         drop_repeated_results(&mut arrivals, returned, |arrival| {
             (is_own(arrival), self.named_at(&arrival.path).is_some())
         });
-        arrivals.sort_by_key(|arrival| !is_own(arrival));
-        merge_added_lines(&mut arrivals, |arrival| sent(&arrival.path), is_own)?;
 
         // If a write fails, the command has to run again. So the writes that cannot be repeated come last: first the
         // additions of `>>`, and then the changes to the command's own files.

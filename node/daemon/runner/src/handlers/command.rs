@@ -106,7 +106,7 @@ pub struct CommandHandler {
     spare_dirs: confinement::spare_dirs::SpareDirs,
     #[cfg(target_os = "linux")]
     mount_lessons: Arc<inputs::lessons::TaskLessons<inputs::side_mounts::MountLesson>>,
-    twin_lessons: Arc<inputs::lessons::TaskLessons<inputs::twins::LinkTwins>>,
+    twin_lessons: Arc<inputs::lessons::TaskLessons<inputs::twins::TwinLesson>>,
     #[cfg(target_os = "linux")]
     views: inputs::local_view::ViewSlot,
     grants: CommandGrants,
@@ -359,7 +359,7 @@ impl TaskHandler for CommandHandler {
         let borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         if let Ok(inputs) = &mut inputs {
             inputs.alias = self.alias(&ctx, &payload);
-            inputs.copied_twins = copied_twins;
+            inputs.note_copied_twins(copied_twins);
         }
         #[cfg(unix)]
         if let (Ok(inputs), Some(dirs)) = (&mut inputs, image_dirs) {

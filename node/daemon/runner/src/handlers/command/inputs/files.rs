@@ -131,8 +131,7 @@ pub(crate) struct WorkDirSnapshot {
     /// Exists while a command runs whose folder has links to directories.
     pub(crate) shared_mount: Option<SharedMount>,
     pub(crate) links: Vec<super::folder_copy::links::RestoredLink>,
-    /// The [twins](super::twins) that are copies: each further name of a file, with its first name.
-    pub(crate) copied_twins: Vec<(PathBuf, PathBuf)>,
+    pub(super) copied_twins: super::twins::CopiedTwins,
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
@@ -305,7 +304,7 @@ impl WorkDirSnapshot {
             alias: None,
             shared_mount: None,
             links: Vec::new(),
-            copied_twins: Vec::new(),
+            copied_twins: super::twins::CopiedTwins::default(),
             stranded: Vec::new(),
             placeholders: None,
             skips_unchanged: false,
