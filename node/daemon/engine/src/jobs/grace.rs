@@ -13,6 +13,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 const DIR: &str = "cancel-later";
+/// The pause after no device has answered for the task.
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 fn grace_dir(node: &NodeHandle) -> PathBuf {
     node.log_dir().with_file_name(DIR)
@@ -54,15 +56,19 @@ async fn cancel_when_due(node: NodeHandle, task: TaskId) {
     let path = grace_dir(&node).join(task.to_string());
     // The time may be changed or withdrawn meanwhile.
     while let Some(end_ms) = fs::read_to_string(&path).ok().and_then(|text| text.parse::<u64>().ok()) {
-        let left_ms = end_ms.saturating_sub(clock::now().wall_ms);
-        if left_ms > 0 {
-            tokio::time::sleep(Duration::from_millis(left_ms)).await;
-            continue;
+        let left = Duration::from_millis(end_ms.saturating_sub(clock::now().wall_ms));
+        if left.is_zero() {
+            // A task that has ended keeps its result.
+            drop(NodeApi::cancel(&node, task).await);
+            break;
         }
 
-        // A task that has ended keeps its result.
-        drop(NodeApi::cancel(&node, task).await);
-        drop(fs::remove_file(&path));
-        return;
+        // The time ends with the task, because a retry is no longer a part of the run that has lost its terminal.
+        match tokio::time::timeout(left, NodeApi::wait(&node, task)).await {
+            Ok(Ok(_)) => break,
+            Ok(Err(_)) => tokio::time::sleep(left.min(RETRY_PAUSE)).await,
+            Err(_) => {}
+        }
     }
+    drop(fs::remove_file(&path));
 }
