@@ -80,6 +80,24 @@ fn a_command_that_waits_for_a_slot_is_cancelled_and_attach_delivers_the_others()
 }
 
 #[test]
+fn a_run_without_resume_replaces_the_results_that_wait() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_two_slots(&dir);
+    let place = Workplace::new(&node);
+    let films = LongCommands::new();
+    let line = format!("'test -s {{}} || {{ {}; }}; echo {{}} >>log' a b", films.script());
+
+    place.ok("touch a b");
+    hang_up(&place, &format!("rc-node map {line}"), &films, 2);
+    films.finish();
+    until_results_wait(&place);
+
+    place.ok(&format!("echo 1 | tee a >b; rc-node map {line}; rc-node map --resume {line}"));
+    assert_eq!(place.ok("sort log"), "a\nb\n");
+    assert!(!place.run("rc-node jobs").err.contains("results wait"));
+}
+
+#[test]
 fn exec_leaves_its_command_running_until_its_time_is_over() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = node_with_two_slots(&dir);

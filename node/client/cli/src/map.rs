@@ -130,6 +130,8 @@ async fn map_names(
     let done = async {
         if args.resume {
             attach::collect_earlier(paths, &mut session, &command).await?;
+        } else {
+            attach::discard_hung_up(paths, &mut session, &command).await;
         }
         let job = new_batch_id(None, rc_node_base::clock::now().wall_ms);
         let (work, report) = prepare(paths, command, args, job).await?;

@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// The extension of a job's file while its results have not all been fetched once.
 const DETACHED: &str = "detached";
+/// The extension of an empty file beside that of a job whose terminal has closed.
+const HUNG_UP: &str = "hung-up";
 /// A job's file is kept as long as a journal.
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
 
@@ -142,6 +144,12 @@ impl JobFile {
         file.write_all(&lines).map_err(unwritten)
     }
 
+    /// Like [`Self::mark_detached`], for a job that its user has not meant to detach.
+    pub fn mark_hung_up(&mut self) -> Result<(), CliError> {
+        File::create(self.path.with_extension(HUNG_UP)).map_err(self.unwritten())?;
+        self.mark_detached()
+    }
+
     /// Gives the file the extension of a detached job, and syncs it. If a power cut lost the file, no later process could
     /// write the job's results.
     pub fn mark_detached(&mut self) -> Result<(), CliError> {
@@ -228,6 +236,16 @@ impl StoredJob {
         Ok((offsets.into_values().map(move |offset| read_command(&mut lines, offset)), files))
     }
 
+    /// Whether the job was detached by a closed terminal.
+    pub fn is_hung_up(&self) -> bool {
+        self.path.with_extension(HUNG_UP).exists()
+    }
+
+    /// Whether it is a run of this command.
+    pub fn is_run_of(&self, command: &FileCommand) -> bool {
+        self.header.identity.iter().map(|part| &part.0).eq(&command.identity)
+    }
+
     /// Its file.
     pub fn path(&self) -> &Path {
         &self.path
@@ -235,6 +253,8 @@ impl StoredJob {
 
     /// Notes that all results were fetched. The file stays for a retry if a command has failed.
     pub fn close(self, has_failures: bool) {
+        // Most jobs have no such file.
+        drop(fs::remove_file(self.path.with_extension(HUNG_UP)));
         // If this fails, the results are fetched again, which does no harm.
         drop(if has_failures {
             fs::rename(&self.path, self.path.with_extension(""))

@@ -87,8 +87,9 @@ pub(super) async fn collect_earlier(
     command: &FileCommand,
 ) -> Result<(), CliError> {
     for stored in StoredJob::detached(paths) {
-        let is_same = stored.header.identity.iter().map(|part| &part.0).eq(&command.identity);
-        if is_same && let Ok(job) = session.client.call(MAP_JOB.of(&stored.id.to_string())).await {
+        if stored.is_run_of(command)
+            && let Ok(job) = session.client.call(MAP_JOB.of(&stored.id.to_string())).await
+        {
             let notice = format!("rc-node: first the results of the detached job {}", stored.id);
             ProgressReporter::stderr().notice(&notice);
             let id = stored.id;
@@ -99,6 +100,22 @@ pub(super) async fn collect_earlier(
         }
     }
     Ok(())
+}
+
+/// Ends the runs of this command whose terminal has closed. A later `--resume` would otherwise write their results over
+/// those of the run that begins now.
+pub(super) async fn discard_hung_up(paths: &NodePaths, session: &mut NodeSession, command: &FileCommand) {
+    for stored in StoredJob::detached(paths).into_iter().filter(|it| it.is_hung_up() && it.is_run_of(command)) {
+        let id = stored.id.to_string();
+        // The cluster may have forgotten the job.
+        drop(session.client.call(CANCEL_BATCH.of(&id)).await);
+        let has_failures = false;
+        stored.close(has_failures);
+
+        let text =
+            format!("rc-node: this run replaces the job {id}, whose terminal has closed; --resume would have kept it");
+        ProgressReporter::stderr().notice(&text);
+    }
 }
 
 /// Enters the directory of a job, and reads its command.

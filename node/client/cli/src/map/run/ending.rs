@@ -71,7 +71,7 @@ impl MapRun<'_> {
         }
 
         work.journal.borrow_mut().settle()?;
-        file.mark_detached()?;
+        file.mark_hung_up()?;
         self.end_record().await;
         self.report.progress.notice(&hangup::notice("the same command with --resume does the rest"));
         Ok(true)
