@@ -27,7 +27,7 @@ const COPIES_NOTICE: &str = "rc-node: the command had a copy for each name of a 
 /// The length of the end of a file by which the node recognises that it was only extended.
 const TAIL_BYTES: u64 = 4_096;
 
-/// What the attempts of a task have shown about its twins.
+/// The finding of an attempt about the twins of its task.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum TwinLesson {
     /// It has extended several copies.
