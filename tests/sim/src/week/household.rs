@@ -140,6 +140,9 @@ fn closing_terminals(scene: &mut CommandScene, jobs: &[Range<usize>]) -> Vec<Clo
 }
 
 fn stretch_heartbeats(config: &mut SchedulerConfig) {
+    // This wait counts from the last echo, which may now be so much longer before a gap.
+    config.silent_holder_max.0 += 2 * (HEARTBEAT_STRETCH - 1) * config.beat.0;
+
     let SchedulerConfig { beat, isolated, dead, patience, digest_period, .. } = config;
     for span in [beat, isolated, dead, patience, digest_period] {
         span.0 *= HEARTBEAT_STRETCH;
