@@ -29,8 +29,8 @@ pub fn check(world: &SimWorld, device: usize, task: TaskId, epoch: Epoch, why: S
         return Ok(());
     };
 
-    let winner = world.oracle.began.get(&(task, lease.epoch)).filter(|began| **began < epoch);
-    match world.rivals_of(&newer).find(|rival| Some(&rival.epoch) == winner) {
+    let continues_older = world.oracle.began.get(&(task, lease.epoch)).is_some_and(|began| *began < epoch);
+    match world.rivals_of(&newer).find(|rival| continues_older && rival.epoch == lease.epoch) {
         Some(older) if older.work + NEWS_WORK < newer.work && !world.oracle.copies.contains_key(&(task, epoch)) => {
             let name = world.names.t(task);
             Err(format!(
