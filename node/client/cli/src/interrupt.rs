@@ -104,6 +104,7 @@ pub(super) struct InterruptListener {
     close: CtrlClose,
     shutdown: CtrlShutdown,
     service: tokio::sync::mpsc::Receiver<()>,
+    is_closed: bool,
 }
 
 #[cfg(windows)]
@@ -117,7 +118,7 @@ impl InterruptListener {
             let stop = ctrl_break()?;
             let close = ctrl_close()?;
             let shutdown = ctrl_shutdown()?;
-            Ok(Self { interrupt, stop, close, shutdown, service })
+            Ok(Self { interrupt, stop, close, shutdown, service, is_closed: false })
         };
         arm().map_err(|error| cannot_catch(&error))
     }
@@ -127,16 +128,15 @@ impl InterruptListener {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.stop.recv() => {}
-            _ = self.close.recv() => {}
+            _ = self.close.recv() => self.is_closed = true,
             _ = self.shutdown.recv() => {}
             Some(()) = self.service.recv() => {}
         }
     }
 
-    /// Windows ends a process within seconds after its console has closed, so its commands are cancelled.
-    #[expect(clippy::unused_self, reason = "the same call on all systems")]
+    /// Whether the console has closed. Windows ends the process five seconds later.
     pub(super) const fn has_hung_up(&self) -> bool {
-        false
+        self.is_closed
     }
 
     /// The exit code after one of them.
