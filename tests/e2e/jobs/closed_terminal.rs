@@ -125,6 +125,45 @@ fn exec_leaves_its_command_running_until_its_time_is_over() {
 }
 
 #[test]
+fn attach_writes_the_files_of_a_command_on_all_devices() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_two_slots(&dir);
+    let place = Workplace::new(&node);
+    let film = LongCommands::new();
+    let line = format!("rc-node exec --all --name film --out made -- sh -c '{}; echo 1 >made'", film.script());
+    let made = format!("{}/made", NAMES[0]);
+
+    hang_up(&place, &line, &film, 1);
+    film.finish();
+    until_results_wait(&place);
+    assert_eq!(place.ok(&format!("rc-node attach film; cat {made}")), "begun\ndone\n1\n");
+    assert!(!place.run("rc-node jobs").err.contains("results wait"));
+
+    let detached = "rc-node exec --all --detach --out made -- sh -c 'echo 2 >made'";
+    assert_eq!(place.ok(&format!("rm {made}; rc-node attach $({detached}); cat {made}")), "2\n");
+}
+
+#[test]
+fn the_next_watch_gets_the_result_of_a_command_that_was_running() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_two_slots(&dir);
+    let place = Workplace::new(&node);
+    let film = LongCommands::new();
+    let line = format!("rc-node watch in --existing -- '{}; echo 1 >{{/}}.out'", film.script());
+    place.ok("mkdir in; echo 1 >in/a");
+
+    hang_up(&place, &line, &film, 1);
+    film.finish();
+
+    // A second run of the command would wait for ever.
+    let mut watch = place.command(&format!("exec {line}")).stdout(Stdio::null()).spawn().expect("it starts");
+    until("the result is written", PATIENCE, || std::fs::read(place.here.join("a.out")).map_err(|it| it.to_string()));
+    signals::send("TERM", watch.id().to_string());
+    watch.wait().expect("it ends");
+    assert_eq!(completed_count(&place), 1);
+}
+
+#[test]
 fn a_command_with_a_grant_or_piped_input_is_cancelled() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with_two_slots(&dir);
@@ -135,6 +174,7 @@ fn a_command_with_a_grant_or_piped_input_is_cancelled() {
 
     for line in [
         format!("rc-node exec --allow-network -- sh -c '{script}'"),
+        format!("rc-node exec --all --allow-network -- sh -c '{script}'"),
         format!("rc-node exec -i -- sh -c '{script}'"),
         format!("rc-node map --allow-network '{script} {{}}' ::: a"),
         format!("rc-node map --pipe '{script}' <lines"),

@@ -48,5 +48,5 @@ pub use room::NO_ROOM_HINT;
 pub use same_files::{RemainingFiles, drop_repeated_results};
 pub use save::{FileSaver, backup_notice, removal_notice, why_none};
 pub use stayed::{COMPARED_BYTES, GivenFlags, unfound_program};
-pub use waiting::WaitingResults;
+pub use waiting::{WaitingResults, device_directory};
 pub use writer::{RemovalOutcome, ResultTerms, ResultWriter, WriterTurn};

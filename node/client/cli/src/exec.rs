@@ -1,7 +1,7 @@
 //! Runs one command for a user who waits for it: sends its files, follows it, and writes its results.
 
 pub(crate) mod choice;
-mod each;
+pub(crate) mod each;
 pub(crate) mod follow;
 mod granted;
 pub(crate) mod pipes;

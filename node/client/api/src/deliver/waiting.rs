@@ -22,6 +22,17 @@ pub struct WaitingResults {
     pub folder: BytePath,
     /// It has run with `--here`.
     pub has_folder: bool,
+    /// It is a run of `exec --all`, whose files go into a [directory for each device](device_directory).
+    #[serde(default)]
+    pub is_per_device: bool,
+}
+
+/// The directory for the files that `exec --all` gets from a device, in the current one.
+pub fn device_directory(device: &str) -> PathBuf {
+    let plain = |c: char| if c.is_alphanumeric() || "-_.".contains(c) { c } else { '_' };
+    let name: String = device.chars().map(plain).collect();
+    // Neither `..` nor hidden.
+    PathBuf::from(format!("{}/", name.trim_start_matches('.')))
 }
 
 impl WaitingResults {
@@ -29,11 +40,25 @@ impl WaitingResults {
         node.data_dir.join(DIR).join(id)
     }
 
-    /// Remembers a job that was submitted in the current directory. A failure to write the file is ignored.
+    /// Remembers a job that was submitted in the current directory.
     pub(crate) fn add(node: &LocalNode, id: &str, has_folder: bool) {
+        Self { has_folder, ..Self::from_here(id) }.store(node);
+    }
+
+    /// Remembers a run of `exec --all` that was submitted in the current directory.
+    pub fn add_per_device(node: &LocalNode, id: &str) {
+        Self { is_per_device: true, ..Self::from_here(id) }.store(node);
+    }
+
+    fn from_here(id: &str) -> Self {
         let folder = BytePath::of(&Path::new(".").canonicalize().unwrap_or_default());
-        let json = serde_json::to_vec(&Self { id: id.to_owned(), folder, has_folder }).unwrap_or_default();
-        drop(fs::create_dir_all(node.data_dir.join(DIR)).and_then(|()| fs::write(Self::path(node, id), json)));
+        Self { id: id.to_owned(), folder, has_folder: false, is_per_device: false }
+    }
+
+    /// A failure to write the file is ignored.
+    fn store(&self, node: &LocalNode) {
+        let json = serde_json::to_vec(self).unwrap_or_default();
+        drop(fs::create_dir_all(node.data_dir.join(DIR)).and_then(|()| fs::write(Self::path(node, &self.id), json)));
     }
 
     /// Forgets a job whose files are written or gone.
@@ -63,5 +88,17 @@ impl WaitingResults {
     pub fn all(node: &LocalNode) -> Vec<Self> {
         let files = node.data_dir.join(DIR).read_dir().into_iter().flatten().flatten();
         files.filter_map(|file| Self::of(node, file.file_name().to_str()?)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_a_device_stay_in_the_current_directory() {
+        for (device, dir) in [("attic", "attic/"), ("../x", "_x/"), (".git", "git/"), ("a b/c", "a_b_c/")] {
+            assert_eq!(device_directory(device).to_string_lossy(), dir);
+        }
     }
 }

@@ -9,6 +9,7 @@ use rc_node_model::api::{JobView, ResultView};
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
 use rc_scheduler::{Status, shell_word};
+use std::path::Path;
 
 /// Most files that a notice names.
 const NAMED_MAX: usize = 5;
@@ -78,6 +79,14 @@ fn has_files(view: &ResultView) -> bool {
     !view.are_files_removed() && OutputFiles::of(view.result.as_deref()).blobs().next().is_some()
 }
 
+/// Whether `attach` may write a command's waiting files to `dir`. They are left to `result --out` if the user has changed one
+/// of them since, or cannot write to the current directory.
+pub(crate) fn may_write(paths: &NodePaths, waiting: &WaitingResults, view: &ResultView, dir: &Path) -> bool {
+    let files = OutputFiles::of(view.result.as_deref());
+    let is_edited = files.single().iter().any(|file| waiting.is_older_than(paths, &dir.join(&file.path)));
+    !view.are_files_removed() && !is_edited && tempfile::tempfile_in(".").is_ok()
+}
+
 /// The state of a job whose files were not fetched when it was last looked at.
 enum WaitingState {
     /// It has not ended, or its devices do not answer.
@@ -99,7 +108,8 @@ async fn state_of(client: &mut ApiClient, waiting: &WaitingResults) -> WaitingSt
             return WaitingState::Gone;
         }
         Ok(job) => {
-            row.fetch_line = Some(format!("rc-node batch files {id}"));
+            let verb = if waiting.is_per_device { "attach" } else { "batch files" };
+            row.fetch_line = Some(format!("rc-node {verb} {id}"));
             row.kind = job.kind;
             row.name = job.name;
             row.command = job.description;

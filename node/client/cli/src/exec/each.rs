@@ -1,12 +1,15 @@
 //! `exec --all`: runs the command once on each device that fits. Each line of output begins with the device's name.
 
-use crate::args::ExecArgs;
+use crate::args::{ExecArgs, TaskSelection};
 use crate::client::ApiClient;
 use crate::deliver::task_result::command_output;
+use crate::deliver::{aftermath, waiting};
 use crate::describe::request::{RawObject, to_json};
 use crate::error::{CliError, ExitKind};
+use crate::follow::logs::TaskLogFormat;
 use crate::follow::task::end_of;
-use crate::interrupt::InterruptListener;
+use crate::follow::{hangup, job};
+use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -15,10 +18,12 @@ use crate::submit::send_batch;
 use futures_util::future::join_all;
 use rc_node_base::names::padded;
 use rc_node_base::units::show_duration;
+use rc_node_client::ClientPolicy;
+use rc_node_client::deliver::{FileSaver, WaitingResults, device_directory};
 use rc_node_client::follow::{NO_FIT_AFTER, NoFitTimer, OutputGaps, read_log};
 use rc_node_model::api::{BatchAccepted, DeviceShareView, LogView, ResultView};
 use rc_node_model::reasons::words_or;
-use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
+use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LogsQuery, NOT_LIVE, RESULT, SUBMIT_BATCH, TASK};
 use rc_node_model::task::metadata::BatchHead;
 use rc_node_model::task::request::TaskRequest;
 use rc_node_model::task::request::each_device::{EachDevice, EachDeviceRequest};
@@ -26,7 +31,6 @@ use rc_scheduler::{ErrorClass, Status};
 use serde::Serialize;
 use std::cell::RefCell;
 use std::io::Write;
-use std::path::PathBuf;
 use unicode_width::UnicodeWidthStr;
 
 /// A longer line is printed in pieces.
@@ -166,6 +170,7 @@ pub(super) async fn run(
     }
 
     let mut interrupt = InterruptListener::arm()?;
+    let outlasts_terminal = !session.is_embedded() && super::outlasts_terminal(&task, args);
     let key = args.task.idempotency_key.as_deref();
     // With a key, the request must equal one that an earlier version may have sent.
     let name = args
@@ -178,6 +183,9 @@ pub(super) async fn run(
     let observer = software::observer(&session.client, &body);
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent, None).await?;
     if args.detach {
+        if !own.spec.outs.is_empty() {
+            WaitingResults::add_per_device(paths, &accepted.batch_id);
+        }
         FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", accepted.batch_id))?;
         return Ok(ExitKind::Ok.code());
     }
@@ -199,6 +207,12 @@ pub(super) async fn run(
     let ends = tokio::select! {
         ends = software::preparing(observer, tasks, join_all(each)) => ends,
         () = interrupt.hit() => {
+            if outlasts_terminal && interrupt.has_hung_up() && leave_running(&mut session.client, &accepted).await {
+                let id = &accepted.batch_id;
+                WaitingResults::add_per_device(paths, id);
+                ProgressReporter::stderr().notice(&hangup::notice(&format!("`rc-node attach {id}` gets the results")));
+                return Ok(interrupt.code());
+            }
             ProgressReporter::stderr().notice("rc-node: cancelling the command on all devices");
             session.client.call(CANCEL_BATCH.of(&accepted.batch_id)).await?;
             return Ok(interrupt.code());
@@ -228,9 +242,9 @@ pub(super) async fn run(
                     summary.cut.push(share.device.clone());
                 }
                 if !own.spec.outs.is_empty() {
-                    saver.save(session.client.another(), &view, &directory(&share.device)).await?;
+                    saver.save(session.client.another(), &view, &device_directory(&share.device)).await?;
                 } else {
-                    crate::deliver::aftermath::name_files(&view);
+                    aftermath::name_files(&view);
                 }
                 summary.add(&share.device, &view);
             }
@@ -243,12 +257,52 @@ pub(super) async fn run(
     Ok(summary.code())
 }
 
-/// The directory for the files of a device, in the current one.
-fn directory(device: &str) -> PathBuf {
-    let plain = |c: char| if c.is_alphanumeric() || "-_.".contains(c) { c } else { '_' };
-    let name: String = device.chars().map(plain).collect();
-    // Neither `..` nor hidden.
-    PathBuf::from(format!("{}/", name.trim_start_matches('.')))
+/// Lets the started commands finish, and cancels the others. Returns whether any has started.
+async fn leave_running(client: &mut ApiClient, accepted: &BatchAccepted) -> bool {
+    let mut has_started = false;
+    // With `--rolling`, a later task would start when the one before it ends.
+    for task in accepted.devices.iter().rev().filter_map(|share| share.task_id.as_deref()) {
+        if hangup::leave_running(client, task).await {
+            has_started = true;
+        } else {
+            // It may have failed already.
+            drop(client.call(CANCEL.of(task)).await);
+        }
+    }
+    has_started
+}
+
+/// Follows a run that was detached or has lost its terminal, and writes its files.
+pub(crate) async fn attach(paths: &NodePaths, session: &mut NodeSession, run: &WaitingResults) -> Result<u8, CliError> {
+    let id = &run.id;
+    for task in job::look(session, id, TaskSelection::All, u32::MAX).await?.tasks {
+        hangup::withdraw_limit(&mut session.client, &task.task_id).await;
+    }
+    let code = job::output::print(&mut session.client, id, true, TaskLogFormat::Streams).await?;
+
+    let saver = FileSaver::new(paths, ClientPolicy::BATCH, true);
+    saver.name_job(id);
+    let mut are_all_written = true;
+    for task in job::look(session, id, TaskSelection::All, u32::MAX).await?.tasks {
+        let view = session.client.call(RESULT.of(&task.task_id)).await?;
+        if view.status() == Some(Status::Cancelled) {
+            continue;
+        }
+
+        let Some(dir) = task.device.as_deref().map(device_directory) else { continue };
+        if waiting::may_write(paths, run, &view, &dir) {
+            fetched(saver.save(session.client.another(), &view, &dir)).await?;
+        } else {
+            aftermath::name_files(&view);
+            are_all_written = false;
+        }
+    }
+    saver.end()?;
+
+    if are_all_written {
+        WaitingResults::remove(paths, id);
+    }
+    Ok(code)
 }
 
 /// The devices by what became of the command there.
@@ -312,18 +366,6 @@ impl EachDeviceSummary {
             (_, true) => ExitKind::Ok.code(),
             (0, _) => ExitKind::Failed.code(),
             _ => ExitKind::SomeFailed.code(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn files_of_a_device_stay_in_the_current_directory() {
-        for (device, dir) in [("attic", "attic/"), ("../x", "_x/"), (".git", "git/"), ("a b/c", "a_b_c/")] {
-            assert_eq!(directory(device).to_string_lossy(), dir);
         }
     }
 }

@@ -6,9 +6,8 @@ use super::rerun::ProgramRerun;
 #[cfg(unix)]
 use super::terminal;
 use crate::client::ApiClient;
-use crate::deliver::hints;
-use crate::deliver::kept_work_dir;
 use crate::deliver::task_result::{command_output, failure, print_streams, save_here};
+use crate::deliver::{hints, kept_work_dir, waiting};
 use crate::describe::command_files::FlagInputs;
 use crate::error::{CliError, ExitKind};
 use crate::follow::explanation::advice;
@@ -207,7 +206,7 @@ async fn conclude(
             }
         }
         saver.end().map_err(|error| unsaved(error.into(), id, view))?;
-    } else if are_awaited_here(paths, view, &files) || files.withheld.is_some() && is_from_here(client, id).await {
+    } else if are_awaited_here(paths, view) || files.withheld.is_some() && is_from_here(client, id).await {
         save_here(paths, client, &[id]).await.map_err(|error| unsaved(error, id, view))?;
     } else {
         crate::deliver::aftermath::name_files(view);
@@ -223,16 +222,10 @@ async fn is_map(client: &ApiClient, id: &str) -> bool {
     payload.is_some_and(|json| !CommandPayload::decode(json.get().as_bytes()).map.is_unset())
 }
 
-/// Whether a command with `--out` was submitted in the current directory, and its files are still to be fetched. They are
-/// left to `result --out` if the user has changed one of them since, or cannot write there.
-fn are_awaited_here(paths: &NodePaths, view: &ResultView, files: &OutputFiles) -> bool {
-    let Some(waiting) = WaitingResults::of(paths, &view.task_id) else { return false };
-    if view.are_files_removed() || waiting.has_folder || !waiting.is_from_here() {
-        return false;
-    }
-
-    let is_edited = files.single().iter().any(|file| waiting.is_older_than(paths, Path::new(&file.path)));
-    !is_edited && tempfile::tempfile_in(".").is_ok()
+/// Whether a command with `--out` was submitted in the current directory, and its files are still to be fetched.
+fn are_awaited_here(paths: &NodePaths, view: &ResultView) -> bool {
+    let Some(entry) = WaitingResults::of(paths, &view.task_id) else { return false };
+    !entry.has_folder && entry.is_from_here() && waiting::may_write(paths, &entry, view, Path::new(""))
 }
 
 /// Whether a command has run with `--here` in a copy of the current directory.

@@ -9,6 +9,7 @@ use crate::follow::job;
 use crate::follow::logs::{CommandRuns, TaskLogFormat};
 use crate::interrupt::InterruptListener;
 use crate::session::{NodePaths, NodeSession};
+use rc_node_client::deliver::WaitingResults;
 use rc_node_client::follow::job_view;
 use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_map::attach::last_run;
@@ -27,6 +28,10 @@ pub(crate) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, Cl
             crate::map::attach(paths, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;
         job.batch_id = run.batch_id;
         code
+    } else if let Some(run) =
+        WaitingResults::of(paths, &job.batch_id).filter(|it| it.is_per_device && it.is_from_here())
+    {
+        crate::exec::each::attach(paths, &mut session, &run).await?
     } else {
         let code = job::output::print(&mut session.client, &id, true, TaskLogFormat::Streams).await?;
         aftermath::name_batch_files(&mut session.client, &id, code).await
