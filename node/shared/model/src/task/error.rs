@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::error::Error;
 
 /// The class of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -97,8 +98,69 @@ impl TaskError {
         Self::new(ErrorClass::TaskError, message)
     }
 
+    /// An [`ErrorClass::TaskError`] with the messages of an error and its sources. A `TaskError` stays as it is.
+    pub fn from_error(error: &(dyn Error + 'static)) -> Self {
+        if let Some(own) = error.downcast_ref::<Self>() {
+            return own.clone();
+        }
+
+        let mut message = error.to_string();
+        for source in std::iter::successors(error.source(), |&source| source.source()) {
+            // Many errors repeat their source in their own message.
+            let cause = source.to_string();
+            if !message.contains(&cause) {
+                message = format!("{message}: {cause}");
+            }
+        }
+        Self::task(message)
+    }
+
     /// The error of a handler that stops because it was cancelled. The executor replaces it with the actual reason.
     pub fn stopped() -> Self {
         Self::new(ErrorClass::Preempted, "stopped before it finished")
+    }
+}
+
+/// Lets `?` in a handler turn these errors into a [`TaskError`] of the class `task_error`. A blanket implementation is
+/// not possible, because `TaskError` is an error itself.
+macro_rules! from_errors {
+    ($($error:ty),* $(,)?) => {$(
+        impl From<$error> for TaskError {
+            fn from(error: $error) -> Self {
+                Self::from_error(&error)
+            }
+        }
+    )*};
+}
+
+from_errors!(
+    std::array::TryFromSliceError,
+    std::char::ParseCharError,
+    std::env::VarError,
+    std::fmt::Error,
+    std::io::Error,
+    std::net::AddrParseError,
+    std::num::ParseFloatError,
+    std::num::ParseIntError,
+    std::num::TryFromIntError,
+    std::str::ParseBoolError,
+    std::str::Utf8Error,
+    std::string::FromUtf8Error,
+    std::time::SystemTimeError,
+    rc_scheduler::ParseHashError,
+    serde_json::Error,
+    tokio::task::JoinError,
+    tokio::time::error::Elapsed,
+);
+
+impl From<Box<dyn Error>> for TaskError {
+    fn from(error: Box<dyn Error>) -> Self {
+        Self::from_error(&*error)
+    }
+}
+
+impl From<Box<dyn Error + Send + Sync>> for TaskError {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
+        Self::from_error(&*error)
     }
 }
