@@ -12,6 +12,7 @@ mod disturbed;
 mod give_way;
 mod gpus;
 mod hand_back;
+mod handlers;
 mod held;
 mod keep;
 mod kept_slot;
@@ -67,6 +68,10 @@ pub(crate) struct LeaseHolder {
     long_commands: LongCommands,
     /// Attempts whose commands have ended, and whose results are being transferred.
     delivering: BTreeSet<TaskId>,
+    /// Attempts that wait for subtasks, and need no slot meanwhile (rule 26d).
+    waiting_parents: BTreeSet<TaskId>,
+    /// The number of handlers that still work although their attempts have ended. Each takes a slot (rule 26d).
+    abandoned_handlers: u32,
     /// Whether an exclusive attempt is running.
     exclusive: bool,
     reserved: ReservationLedger,
@@ -99,15 +104,21 @@ impl LeaseHolder {
         (busy, waiting)
     }
 
-    /// The number of slots, out of `slots`, that attempts have freed early because only the transfer of their results
-    /// remains (rule 28f). These are not the loans of rule 27f, which `lenders` lists.
+    /// The number of slots, out of `slots`, that attempts have freed because only the transfer of their results
+    /// remains (rule 28f), or because they wait for subtasks (rule 26d). These are not the loans of rule 27f, which
+    /// `lenders` lists.
     pub(crate) fn lent_slots(&self, slots: u32) -> u32 {
-        (self.delivering.len() as u32).min(slots)
+        (self.delivering.len() as u32).min(slots) + self.waiting_parents.difference(&self.delivering).count() as u32
     }
 
     /// The number of attempts that count against `slots`, suspended ones included.
     fn busy_slots(&self, slots: u32) -> u32 {
-        self.active.saturating_sub(self.lent_slots(slots))
+        self.active.saturating_sub(self.lent_slots(slots)) + self.abandoned_handlers
+    }
+
+    /// The number of slots that are in use, or that a lease waits for.
+    pub(crate) fn claimed_slots(&self, slots: u32) -> u32 {
+        self.runs.len() as u32 - self.lent_slots(slots) + self.abandoned_handlers
     }
 
     /// Whether no further lease could start, whatever the slots.

@@ -18,6 +18,7 @@ mod readings;
 mod requirements;
 mod rest;
 mod roles;
+mod slots;
 
 use rc_scheduler::*;
 

@@ -168,7 +168,7 @@ impl DeviceChooser<'_> {
         } else if is_blocked(self.peers, self.devices) {
             slots
         } else {
-            self.holder.runs().len() as u32 - self.holder.lent_slots(slots)
+            self.holder.claimed_slots(slots)
         };
         slots.saturating_sub(shown.max(self.coordinator.slots_used(record)))
     }

@@ -30,6 +30,8 @@ pub(super) struct ReservationLedger {
     sleeping: BTreeSet<TaskId>,
     /// The attempts that require their `min_memory_bytes`, but do not reserve it; see [`Scheduler::waive_memory`].
     waived: BTreeSet<TaskId>,
+    /// The attempts whose cores are free, because they wait for subtasks (rule 26d).
+    without_cores: BTreeSet<TaskId>,
     /// The free memory at the last time when no memory was reserved, bytes.
     free_before: u64,
     /// The memory that reservations may add up to, bytes.
@@ -56,9 +58,18 @@ impl ReservationLedger {
         let Some(held) = self.tasks.remove(&task).or_else(|| self.replicas.remove(&task)) else { return };
         self.sleeping.remove(&task);
         self.waived.remove(&task);
+        self.without_cores.remove(&task);
         self.is_unpublished = true;
         if held.memory_bytes > 0 {
             self.doubted_until = Some(now + READING_AGE_MAX);
+        }
+    }
+
+    /// Frees the cores of an attempt while it waits for subtasks, and reserves them again afterwards.
+    pub(super) fn note_subtask_wait(&mut self, task: TaskId, is_waiting: bool) {
+        if self.tasks.contains_key(&task) {
+            self.is_unpublished |=
+                if is_waiting { self.without_cores.insert(task) } else { self.without_cores.remove(&task) };
         }
     }
 
@@ -82,7 +93,10 @@ impl ReservationLedger {
 
     /// The reservations that count now: those of the tasks, and of the replicas that do not sleep.
     fn all(&self) -> impl Iterator<Item = Reservation> {
-        self.tasks.values().copied().chain(self.of_replicas())
+        let of_tasks = self.tasks.iter().map(|(task, held)| {
+            if self.without_cores.contains(task) { Reservation { cores_milli: 0, ..*held } } else { *held }
+        });
+        of_tasks.chain(self.of_replicas())
     }
 }
 

@@ -90,6 +90,7 @@ impl LeaseHolder {
         self.long_commands.note_end(task);
         let run = self.runs.remove(task)?;
         self.delivering.remove(&task);
+        self.waiting_parents.remove(&task);
         if !self.beside.remove(&task) {
             self.active -= 1;
             // Only sleeping replicas run beside an exclusive attempt (rule 33h). If such a replica has ended, the

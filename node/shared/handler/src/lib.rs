@@ -6,12 +6,14 @@
 mod blobs;
 mod context;
 mod settings;
+mod subtasks;
 mod suspension;
 
 pub use blobs::BlobAccess;
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
 pub use rc_node_model::task::output::{OutputStream, STREAM_BYTES_MAX};
 pub use settings::{AttemptScope, AttemptSettings, CacheScope, CpuDemandReporter, OtherDevice, RerunOptions};
+pub use subtasks::{SubtaskSettings, SubtaskWait, WaitingParents};
 pub use suspension::{SuspensionChanges, SuspensionState, SuspensionTerms};
 
 use async_trait::async_trait;
@@ -68,6 +70,11 @@ pub trait TaskHandler: Send + Sync {
     /// up the node. `true` saves the thread, which allows thousands of such tasks per second.
     fn runs_inline(&self) -> bool {
         false
+    }
+
+    /// Identifies the version of the handler's code. A payload that one version rejects is tried on another.
+    fn fingerprint(&self) -> Option<String> {
+        None
     }
 
     /// The part of the payload that the handler takes as text, without looking into it.

@@ -1,8 +1,10 @@
 //! Facts about an attempt that the node knows and passes to the built-in handlers. Programs never see them.
 
+use crate::SubtaskSettings;
 use rc_node_base::locks::locked;
 use rc_scheduler::{DeviceId, RerunCause, RerunMark, RunSandboxes, TaskTraits, may_rerun};
-use std::sync::Mutex;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The facts about one attempt.
 #[derive(Debug, Default)]
@@ -13,6 +15,10 @@ pub struct AttemptSettings {
     pub reruns: RerunOptions,
     /// Gets the CPU that its program wants.
     pub cpu_demand: CpuDemandReporter,
+    /// Frees its slot while it waits for subtasks.
+    pub subtasks: Arc<SubtaskSettings>,
+    /// The socket of its node, if the handler is part of a Rust program.
+    pub node_socket: OnceLock<Arc<Path>>,
 }
 
 /// Tells the scheduler how many cores a command uses or waits for (rule 26c).

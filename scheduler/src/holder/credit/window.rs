@@ -48,8 +48,10 @@ impl LeaseWindow<'_> {
         // If they would take more time than the device plans ahead, the rate does not count.
         let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
         let size = self.holder.window_for_cpu(&self.devices.own().capacity).map_or(size, |limit| limit.min(size));
-        // Attempts that only deliver their results, or share the slot of a replica, hold a lease but no slot.
-        size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32)
+        // Attempts that only deliver their results, wait for subtasks, or share the slot of a replica, hold a lease but no
+        // slot. An abandoned handler holds a slot but no lease.
+        let size = size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32);
+        size.saturating_sub(self.holder.abandoned_handlers)
     }
 
     /// How long the last lease in the queue will wait, estimated by how long tasks of these types took.

@@ -8,7 +8,7 @@ use crate::attempts::conversion;
 use crate::hooks::AttemptPreparer;
 use crate::telemetry::log_fields::name_of;
 use rc_node_base::{boxed, clock};
-use rc_node_handler::CpuDemandReporter;
+use rc_node_handler::{CpuDemandReporter, SubtaskSettings, WaitingParents};
 use rc_node_model::conventions::blobs_read;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_scheduler::{
@@ -72,6 +72,15 @@ pub enum StagingEvent {
         /// Thousandths of a core.
         milli: u32,
     },
+    /// A handler begins or ceases to wait for subtasks.
+    SubtaskWait {
+        /// The task.
+        task: TaskId,
+        /// The epoch of the attempt's lease.
+        epoch: Epoch,
+        /// Whether it waits from now on.
+        is_waiting: bool,
+    },
 }
 
 /// An attempt that waits for its data before it starts.
@@ -131,7 +140,8 @@ pub struct BlobStaging {
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CopyCancellation>,
-    /// The channel needs no bound: each attempt on this device sends at most one event every few seconds.
+    /// The channel needs no bound: each attempt on this device sends at most one event every few seconds, or two for
+    /// each answer that it gets from the driver.
     events: mpsc::UnboundedSender<StagingEvent>,
 }
 
@@ -151,6 +161,15 @@ impl BlobStaging {
         let events = self.events.clone();
         // An error means that the driver has ended.
         CpuDemandReporter::new(move |milli| drop(events.send(StagingEvent::CpuDemand { task, milli })))
+    }
+
+    /// Settings that send the waits of an attempt to the driver.
+    pub(crate) fn subtask_settings(&self, start: &StartAttempt, parents: WaitingParents) -> SubtaskSettings {
+        let StartAttempt { task, epoch, .. } = *start;
+        let events = self.events.clone();
+        // An error means that the driver has ended.
+        let tell = move |is_waiting| drop(events.send(StagingEvent::SubtaskWait { task, epoch, is_waiting }));
+        SubtaskSettings::new(start.spec.priority, parents, tell)
     }
 
     pub(crate) const fn blobs(&self) -> &BlobRepository {

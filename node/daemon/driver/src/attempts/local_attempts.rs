@@ -17,7 +17,7 @@ use crate::tasks::overdue;
 use crate::telemetry::log_fields::trace_id;
 use foldhash::HashMap;
 use rc_node_base::clock;
-use rc_node_handler::{AttemptSettings, SuspensionTerms};
+use rc_node_handler::{AttemptSettings, SuspensionTerms, WaitingParents};
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, required};
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::task::privacy::is_private;
@@ -61,6 +61,7 @@ pub struct LocalAttempts {
     fetch_ms: HashMap<(TaskId, Epoch), u64>,
     /// The settings of the attempts in the executor.
     settings: HashMap<(TaskId, Epoch), Arc<AttemptSettings>>,
+    waiting_parents: WaitingParents,
     own_stop_grace: OwnStopGrace,
     long_runs: LongRuns,
     suspensions: SuspensionLog,
@@ -86,6 +87,7 @@ impl LocalAttempts {
             started_at: HashMap::default(),
             fetch_ms: HashMap::default(),
             settings: HashMap::default(),
+            waiting_parents: WaitingParents::default(),
             own_stop_grace,
             long_runs: LongRuns::default(),
             suspensions: SuspensionLog::default(),
@@ -198,6 +200,7 @@ impl LocalAttempts {
             crate::attempts::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
         let mut settings = attempt_settings::of(&start, &assignment.payload, is_before_0_3, capacity, view);
         settings.cpu_demand = self.staging.cpu_reporter(task);
+        settings.subtasks = Arc::new(self.staging.subtask_settings(&start, self.waiting_parents.clone()));
         let settings = Arc::new(settings);
 
         // The submitter has announced a reader for the output. The wait for that reader is limited, so that one who
@@ -418,8 +421,8 @@ impl LocalAttempts {
             StagingEvent::Transfer { task, epoch, text } => {
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
             }
-            // The driver passes this event to the scheduler itself.
-            StagingEvent::CpuDemand { .. } => None,
+            // The driver passes these events to the scheduler itself.
+            StagingEvent::CpuDemand { .. } | StagingEvent::SubtaskWait { .. } => None,
             StagingEvent::Ended { task, epoch, outcome } => {
                 self.staging.store_ended(task, epoch);
                 let store_ms = clock::now().wall_ms.saturating_sub(outcome.finished_wall_ms);

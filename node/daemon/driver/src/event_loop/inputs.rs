@@ -57,6 +57,9 @@ impl Driver {
         if let StagingEvent::CpuDemand { task, milli } = event {
             self.core.note_cpu_demand(task, milli);
             self.drain();
+        } else if let StagingEvent::SubtaskWait { task, epoch, is_waiting } = event {
+            self.core.note_subtask_wait(task, epoch, is_waiting);
+            self.drain();
         } else if let Some(input) = self.attempts.handle_staging(event, self.core.view(), self.capacity.current()) {
             self.feed(input);
         }

@@ -4,8 +4,8 @@ use crate::submit::task_data::DATA_READER;
 use rc_node_base::clock;
 use rc_p2p::SlowHandshake;
 use rc_scheduler::{
-    ClockTimes, CommandId, DeviceId, Effect, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView,
-    TaskId, TimeSpan,
+    ClockTimes, CommandId, DeviceId, Effect, Epoch, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput,
+    SchedulerView, TaskId, TimeSpan,
 };
 
 /// The scheduler, with the times of its last input and of its next tick.
@@ -58,6 +58,12 @@ impl TimedScheduler {
     pub(crate) fn note_cpu_demand(&mut self, task: TaskId, milli: u32) {
         self.fed_at = clock::now();
         self.core.note_cpu_demand(self.fed_at, task, milli);
+    }
+
+    /// Passes on whether an attempt waits for subtasks. As after [`Self::handle`], all effects must be polled.
+    pub(crate) fn note_subtask_wait(&mut self, task: TaskId, epoch: Epoch, is_waiting: bool) {
+        self.fed_at = clock::now();
+        self.core.note_subtask_wait(self.fed_at, task, epoch, is_waiting);
     }
 
     /// Tells the scheduler that this device is short of space. As after [`Self::handle`], all effects must be polled.
