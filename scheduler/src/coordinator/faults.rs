@@ -13,7 +13,7 @@ use crate::id::{DeviceId, TaskId};
 use crate::record::{AttemptOutcome, FactRecord};
 use crate::session::PeerSessions;
 use crate::store::{RecordEntry, RecordStore};
-use crate::task::{RerunCause, TaskNeeds, TaskSpec, TaskTraits};
+use crate::task::{ErrorClass, RerunCause, TaskNeeds, TaskSpec, TaskTraits};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -149,12 +149,15 @@ impl DevicePenalties<'_> {
     pub(crate) fn against(&self, record: &DeviceRecord) -> u16 {
         let device = record.device;
         let fault = self.work.and_then(|work| self.faults.seen.get(&(work, device)).copied());
+        // A version that has rejected other payloads may accept this one.
+        let has_untried_version = self.rerun.as_ref().is_some_and(|rerun| rerun.has_untried_version(device));
+        let has_failed_similar = fault.is_some_and(|at| at >= self.since) && !has_untried_version;
 
         let mut penalties = 0;
         let mut add = |applies: bool, penalty| penalties |= if applies { penalty } else { 0 };
         add(!self.needs.kind.are_granted(&record.capacity), PATHS);
         add(is_smaller(record, self.memory_need), SMALL);
-        add(self.at_fault.contains(&device) || fault.is_some_and(|at| at >= self.since), TRIED);
+        add(self.at_fault.contains(&device) || has_failed_similar, TRIED);
         add(self.needs.preferred.is_some_and(|it| !record.capacity.permissions.contains(it)), OLDER);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
@@ -181,7 +184,7 @@ pub const FAILING_IN_JOB: &str = "the job's first commands failed there or could
 /// Why a device with objections is chosen only if no other one fits, in words.
 pub(crate) const fn why_avoided(against: u16) -> &'static str {
     if against & BARRED != 0 {
-        "another run there could repeat the effects of the last one"
+        "another run there could repeat the effects of the last one, or its handler would reject the payload"
     } else if against & PATHS != 0 {
         "its owner does not grant the task's files"
     } else if against & SMALL != 0 {
@@ -282,6 +285,9 @@ impl Coordinator {
         if outcome.memory_need().is_some() {
             return;
         }
+        if fault.is_none() && matches!(outcome.error, Some((ErrorClass::InvalidPayload, _))) {
+            self.forget_rejections(env, entry);
+        }
         // An end without a fault matters only if it is a success, which clears a recent fault of the device.
         if fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause)) {
             return;
@@ -298,6 +304,15 @@ impl Coordinator {
         if is_news && self.queue.len() > 0 {
             // Waiting tasks of this kind must not hold up others that the device can run.
             agenda.recheck_all(store.open().iter().copied());
+        }
+    }
+
+    /// Clears the devices that have rejected a task's payload. The last version has rejected it, too, so the payload is at
+    /// fault.
+    fn forget_rejections(&mut self, env: &LocalContext, entry: &RecordEntry) {
+        let work = read_needs(env, entry.spec(), entry.record()).kind.work(&entry.spec().task_type);
+        for (device, _) in faults(entry.record()).filter(|(_, cause)| *cause == RerunCause::RejectedPayload) {
+            self.faults.seen.remove(&(work, device));
         }
     }
 

@@ -64,10 +64,17 @@ impl PendingRerun {
         })
     }
 
+    /// Whether the device has a version of the handler that has not rejected the task's payload.
+    pub(super) fn has_untried_version(&self, device: DeviceId) -> bool {
+        self.mark.cause == RerunCause::RejectedPayload && self.mark.names(device)
+    }
+
     /// Whether the task may run on this device.
     pub(super) fn permits(&self, record: &DeviceRecord) -> bool {
         let cause = match self.mark.cause {
             _ if self.is_retried => RerunCause::RetrySetting,
+            // The mark lists the devices with another version of the handler. All others would reject the payload, too.
+            RerunCause::RejectedPayload if !self.has_untried_version(record.device) => return false,
             // The mark lists the devices that are known to have the missing program. That any other device would do better
             // is only a guess, so the stricter conditions for a suspicion apply.
             RerunCause::MissingProgram | RerunCause::MissingInPipeline if !self.mark.names(record.device) => {

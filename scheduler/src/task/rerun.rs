@@ -57,6 +57,8 @@ words! {
         AwaitsProgram = 21 "awaits_program",
         /// It failed after a suspension, during which its clocks went on and its connections may have closed (rule 27g).
         Suspension = 22 "suspension",
+        /// Its handler has rejected the payload, and other devices have another version of that handler.
+        RejectedPayload = 23 "rejected_payload",
     }
 }
 
@@ -108,7 +110,7 @@ pub fn may_rerun(traits: &TaskTraits, cause: RerunCause, sandboxes: RunSandboxes
     let is_harmless = is_confined(sandboxes.earlier || sandboxes.next);
 
     match cause {
-        Cause::NotStarted | Cause::PassedOn | Cause::AwaitsProgram => Ok(()),
+        Cause::NotStarted | Cause::PassedOn | Cause::AwaitsProgram | Cause::RejectedPayload => Ok(()),
         Cause::LostDevice | Cause::Suspension | Cause::Kill | Cause::OutOfMemory | Cause::RetrySetting => Ok(()),
         Cause::LostCall => has_retries,
         // Released command lines rely on reaching the device that has their program.

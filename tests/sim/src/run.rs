@@ -155,6 +155,7 @@ fn live(world: &mut SimWorld) {
         "the_largest_input_starts_first_on_a_fast_device",
         invariants::the_largest_input_starts_first_on_a_fast_device::check,
     );
+    require(world, "an_outdated_handler_eats_no_job", invariants::an_outdated_handler_eats_no_job::check);
     require(world, "one_device_spoils_no_job", invariants::one_device_spoils_no_job::check);
     require(world, "no_guess_repeats_an_effect", invariants::no_guess_repeats_an_effect::check);
     require(world, "without_trouble_backups_waste_little", invariants::without_trouble_backups_waste_little::check);

@@ -35,6 +35,25 @@ pub struct HolderBlame {
     pub names_device: bool,
 }
 
+/// The versions of a handler that reject a payload.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum RejectingVersions {
+    /// Only the old one.
+    Old,
+    /// Only the new one.
+    New,
+    /// The payload is wrong.
+    Both,
+}
+
+impl RejectingVersions {
+    /// Whether the new or else the old version is among them.
+    #[must_use]
+    pub fn include(self, is_new: bool) -> bool {
+        self == Self::Both || (self == Self::New) == is_new
+    }
+}
+
 /// One task and the requests of its client.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -84,6 +103,9 @@ pub struct TaskScript {
     /// It fails at its end on all devices but the last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blames: Option<HolderBlame>,
+    /// The versions of its handler that reject its payload at once. The last device has the new one, all others the old.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejected_by: Option<RejectingVersions>,
     /// The device that leaves for a while. The task must not suffer from that on the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub away: Option<usize>,

@@ -11,6 +11,7 @@ pub mod a_task_goes_to_its_data;
 pub mod a_task_goes_to_the_fastest_idle_device;
 pub mod a_task_is_placed_by_current_readings;
 pub mod an_older_device_gets_a_task_last;
+pub mod an_outdated_handler_eats_no_job;
 pub mod an_overloaded_device_starts_nothing;
 pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;

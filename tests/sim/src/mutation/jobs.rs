@@ -57,6 +57,10 @@ mutations! {
         "coordinator/faults.rs": "add(!rerun.mark.devices.is_empty()" => "add(!MUTANT && !rerun.mark.devices.is_empty()";
     }
 
+    "a version that has rejected another payload counts as tried" breaks "24c" in Scene("an-outdated-handler") => {
+        "coordinator/faults.rs": "&& !has_untried_version;" => "&& (MUTANT || !has_untried_version);";
+    }
+
     "a sibling without retries gets a second try" breaks "24j" in Scene("a-spoiling-device") => {
         "task/traits.rs": "spec.retry.max_retries > 0" => "MUTANT || spec.retry.max_retries > 0";
     }

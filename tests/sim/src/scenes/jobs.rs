@@ -6,7 +6,9 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, COMMAND, HolderBlame, LARGE_OF_MAP, OF_MAP, PHOTO, TaskScript, UPDATED};
+use crate::workload::{
+    AttemptPattern, COMMAND, HolderBlame, LARGE_OF_MAP, OF_MAP, PHOTO, RejectingVersions, TaskScript, UPDATED,
+};
 use rc_scheduler::reservation::CORES_FIELD;
 use rc_scheduler::{OutsideGrant, RerunCause, TaskSpec};
 
@@ -123,6 +125,19 @@ pub(super) fn awaited_program(seed: u64) -> Scenario {
         script.blames = Some(HolderBlame { cause: Some(RerunCause::AwaitsProgram), names_device: true });
         script.spec.submitter = Some("with network".to_owned());
         script.spec.side_effects = false;
+    }
+    scenario
+}
+
+/// Only the last device has the new version of a handler. In every other run, the job also has old and wrong payloads.
+pub(super) fn outdated_handler(seed: u64) -> Scenario {
+    use RejectingVersions::{Both, New, Old};
+    let (mut scenario, mut rng) = job(seed, 2 + seed as usize % 3, 2, 40);
+    let kinds: &[RejectingVersions] = if seed.is_multiple_of(2) { &[Old, Old, New, Both] } else { &[Old] };
+    for script in scenario.scripts.values_mut() {
+        script.rejected_by = Some(rng.pick(kinds));
+        script.spec.side_effects = true;
+        script.spec.retry.max_retries = 0;
     }
     scenario
 }

@@ -129,6 +129,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "a-spoiling-device", about: "all commands of a job fail on one device", draw: jobs::spoiling_device },
     Scene { name: "fast-failures", about: "a job without retries fails on one device", draw: jobs::fast_failures },
     Scene { name: "an-awaited-program", about: "only a busy device has a program", draw: jobs::awaited_program },
+    Scene { name: "an-outdated-handler", about: "a version rejects a job's payloads", draw: jobs::outdated_handler },
     Scene { name: "effects-before-a-failure", about: "commands act, fail and blame their device", draw: jobs::effects },
     Scene { name: "a-hungry-job", about: "tasks use much memory without asking for it", draw: jobs::hungry },
     Scene { name: "large-files", about: "sending a file takes longer than the whole job", draw: jobs::large_files },

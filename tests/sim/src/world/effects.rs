@@ -288,6 +288,10 @@ impl SimWorld {
         if is_unable || is_spoilt || blame.is_some() {
             error = Some(ErrorClass::Task);
         }
+        let is_rejected = self.scripts[script].rejected_by.is_some_and(|versions| versions.include(device == last));
+        if is_rejected {
+            error = Some(ErrorClass::InvalidPayload);
+        }
         let source = self.scripts[script].data_on.filter(|source| *source != device);
         let away = source.filter(|source| self.devices[*source].core.is_none());
         if away.is_some() {
@@ -308,7 +312,7 @@ impl SimWorld {
         let used: u64 = neighbours.filter_map(|run| self.scripts[run.script].hunger_bytes).sum();
         let is_starved = self.scripts[script].hunger_bytes.map(|own| own + used)
             > self.devices[device].capacity.memory_available_bytes;
-        if is_unable || is_spoilt || away.is_some() || cannot_start || is_starved {
+        if is_unable || is_spoilt || is_rejected || away.is_some() || cannot_start || is_starved {
             length = MS;
         }
         let overrun = self.scripts[script].plot == AttemptPattern::Overrun;
@@ -373,6 +377,7 @@ impl SimWorld {
                     let named = Vec::from_iter(names_device.then_some(self.devices[last].id));
                     outcome.with_rerun_mark(&rc_scheduler::RerunMark::new(cause, named))
                 }
+                None if is_rejected => self.rejection(outcome, device, start.task),
                 None => outcome,
             },
             exclusive: start.spec.requirements.exclusive,
@@ -385,6 +390,19 @@ impl SimWorld {
         self.devices[device].executor.runs.insert((start.task, start.epoch), run);
         self.queue.push(at, SimEvent::Stage { device, task: start.task, epoch: start.epoch, stamp });
         invariants::after_attempt(self, device);
+    }
+
+    /// Names the devices with the other version of a handler, unless that version has rejected the task, too.
+    fn rejection(&self, outcome: AttemptOutcome, device: usize, task: TaskId) -> AttemptOutcome {
+        let last = self.devices.len() - 1;
+        let others = if device == last { 0..last } else { last..last + 1 };
+        let mut starts = self.oracle.starts.get(&task).into_iter().flatten();
+        if starts.any(|start| others.contains(&start.device)) {
+            return outcome;
+        }
+
+        let named = others.map(|other| self.devices[other].id).collect();
+        outcome.with_rerun_mark(&rc_scheduler::RerunMark::new(rc_scheduler::RerunCause::RejectedPayload, named))
     }
 
     fn stop(&mut self, device: usize, task: TaskId, epoch: Epoch) {

@@ -14,7 +14,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
     for (task, accepted) in &world.oracle.accepted {
         let disturbed = |task: &TaskId| world.oracle.cancels.contains_key(task) || world.oracle.reopens.contains(task);
         let script = &world.scripts[accepted.script];
-        if script.spoilt_on.is_some() || script.blames.is_some() {
+        if script.spoilt_on.is_some() || script.blames.is_some() || script.rejected_by.is_some() {
             continue;
         }
         let after = &script.spec.after;
