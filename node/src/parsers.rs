@@ -47,6 +47,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(any(feature = "python", feature = "wasm"))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),
+    ("worker_message", rc_node_runner::handlers::worker_protocol::fuzz_message),
     ("payloads", rc_node_model::task_types::fuzz_payloads),
     #[cfg(feature = "wasm")]
     ("wasm_module", rc_node_runner::handlers::wasm::fuzz_module),

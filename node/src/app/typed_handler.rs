@@ -55,7 +55,7 @@ where
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         // Input and output travel as text, because a `Value` rounds numbers beyond 64 bits.
         let input = match ctx.written_payload() {
-            Some(text) => read_input(text)?,
+            Some(text) => read_input(text).inspect_err(|_| ctx.settings().reruns.note_unread_payload())?,
             // The handler was called without an executor, as in a test.
             None => read_input(&payload.to_string())?,
         };

@@ -351,6 +351,16 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;
             vec![[&[0][..], &(head.len() as u32).to_be_bytes(), &3_u32.to_be_bytes(), head, b"out"].concat()]
         },
+        "worker_message" => || {
+            texts(&[
+                r#"{"result":{"words":4}}"#,
+                r#"{"error":{"class":"task_error","message":"ü","traceback":"a\nb"}}"#,
+                r#"{"progress":{"percent":40,"text":"a"}}"#,
+                r#"{"submit":{"id":1,"tasks":[{"task_type":"echo"}]}}"#,
+                r#"{"wait":{"id":2,"task":"a","seconds":1.5}}"#,
+                r#"{"put_blob":{"id":3,"bytes":4}}"#,
+            ])
+        },
         "device_path" => || texts(&["nas:/srv/a b/", "nas:/srv/12:30.txt:name"]),
         "payloads" => || {
             texts(&[

@@ -9,6 +9,7 @@ pub mod conversion;
 pub(crate) mod fetch_ahead;
 pub mod local_attempts;
 pub(crate) mod long_runs;
+mod other_versions;
 pub mod placeholders;
 pub mod preparation;
 pub mod private_output;

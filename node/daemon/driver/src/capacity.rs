@@ -8,12 +8,15 @@ pub mod watch;
 
 use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
+use rc_node_handler::TaskHandler;
+use rc_node_model::task_types::handler_notes::{FINGERPRINTS_MAX, fingerprint_note, is_fingerprint, stopped_note};
+use rc_node_model::task_types::volume::short_hash;
 use rc_scheduler::service::{listed_replicas, sleeping_replicas};
 use rc_scheduler::suspension::memory_floor_bytes;
 use rc_scheduler::{CPU_WATCH_NOTE, Capacity, DEFAULT_SLOTS_NOTE, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, RwLock, Weak};
 
 /// The owner's settings for the device.
 #[derive(Clone, Debug)]
@@ -55,6 +58,28 @@ pub struct GrantedOffer {
     pub paths: Option<BTreeSet<String>>,
     /// Limits that the sandbox for commands enforces on this device.
     pub enforces: BTreeSet<String>,
+    /// The handlers of the owner's own types. Each record asks for their fingerprints, because a script can change at any
+    /// time.
+    pub own_handlers: Vec<Weak<dyn TaskHandler>>,
+    /// The task types whose workers have stopped.
+    pub stopped_types: Vec<String>,
+}
+
+impl GrantedOffer {
+    fn handler_notes(&self) -> BTreeMap<String, String> {
+        let note =
+            |handler: Arc<dyn TaskHandler>| Some((fingerprint_note(handler.task_type()), handler.fingerprint()?));
+        let fingerprints = self.own_handlers.iter().filter_map(Weak::upgrade).filter_map(note).take(FINGERPRINTS_MAX);
+
+        let mut notes = BTreeMap::new();
+        for (name, text) in fingerprints {
+            let fingerprint =
+                if is_fingerprint(&text) { text } else { format!("{:016x}", short_hash(text.as_bytes())) };
+            notes.insert(name, fingerprint);
+        }
+        notes.extend(self.stopped_types.iter().map(|task_type| (stopped_note(task_type), String::new())));
+        notes
+    }
 }
 
 /// The last sample, for the `system_info` task.
@@ -146,7 +171,7 @@ impl OwnerSettings {
     }
 
     fn notes(&self) -> BTreeMap<String, String> {
-        let mut notes = BTreeMap::new();
+        let mut notes = self.offer.handler_notes();
         if !self.has_task_limit {
             notes.insert(DEFAULT_SLOTS_NOTE.to_owned(), String::new());
             // With this note, commands start only while the device has free CPU (rule 26c). Other systems do not report

@@ -37,3 +37,5 @@ pub mod submit;
 mod views;
 pub mod volumes;
 mod work_dirs;
+
+pub use rc_node_runner::handlers::worker_protocol::SubtaskApi;

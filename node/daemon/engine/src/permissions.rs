@@ -19,9 +19,10 @@ use rc_node_model::api::InvalidRequest;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::routes::{DevicePermissions, HandlerOffer};
+use rc_node_runner::handlers::worker_protocol::SubtaskApi;
 use rc_node_sandbox::SandboxReport;
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 /// The permissions in effect, and the means to apply others.
@@ -90,10 +91,15 @@ impl NodeHandle {
         async { change.await.map_err(|_| DriverError::Stopping)? }
     }
 
-    /// Offers the task types of a worker until the guard is dropped.
+    /// Offers the task types of a worker until the guard is dropped. Its handlers submit subtasks through `subtask_api`,
+    /// which is weak because it has a handle, and would keep the node running.
     #[doc(hidden)]
-    pub fn offer_handlers(&self, offer: HandlerOffer) -> impl Future<Output = Result<HandlerOfferGuard, ApiProblem>> {
-        let change = tokio::spawn(self.detached().add_handlers(offer));
+    pub fn offer_handlers(
+        &self,
+        offer: HandlerOffer,
+        subtask_api: Weak<dyn SubtaskApi>,
+    ) -> impl Future<Output = Result<HandlerOfferGuard, ApiProblem>> {
+        let change = tokio::spawn(self.detached().add_handlers(offer, subtask_api));
         async { change.await.map_err(|_| DriverError::Stopping)? }
     }
 
@@ -120,9 +126,13 @@ impl NodeHandle {
         Ok(())
     }
 
-    async fn add_handlers(self, offer: HandlerOffer) -> Result<HandlerOfferGuard, ApiProblem> {
+    async fn add_handlers(
+        self,
+        offer: HandlerOffer,
+        subtask_api: Weak<dyn SubtaskApi>,
+    ) -> Result<HandlerOfferGuard, ApiProblem> {
         let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
-        let task_types = factory.workers.add(offer, config)?;
+        let task_types = factory.workers.add(offer, &subtask_api, config)?;
 
         let built = match build_with_workers(factory, config, &task_types).await {
             Ok(built) => built,
@@ -141,6 +151,7 @@ impl NodeHandle {
     async fn withdraw_handlers(self, task_types: BTreeSet<String>) {
         let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
         let versions = factory.workers.remove(&task_types);
+        factory.workers.note_stop(&task_types);
         tracing::info!(?task_types, "a worker has stopped");
 
         match factory.build(config.clone()).await {

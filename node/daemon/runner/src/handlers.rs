@@ -18,11 +18,13 @@ pub mod command;
 pub mod files;
 #[cfg(feature = "http")]
 pub mod http;
+pub mod program_fingerprint;
 #[cfg(feature = "python")]
 pub mod python;
 pub mod script;
 #[cfg(feature = "wasm")]
 pub mod wasm;
+pub mod worker_protocol;
 #[cfg(any(feature = "python", feature = "wasm"))]
 pub mod workers;
 

@@ -135,6 +135,8 @@ pub struct RerunOptions {
     pub job: u64,
     /// The reason for running the task again.
     pub mark: Mutex<Option<RerunMark>>,
+    /// See [`Self::note_unread_payload`].
+    pub unread_payload: OnceLock<()>,
 }
 
 impl RerunOptions {
@@ -157,6 +159,16 @@ impl RerunOptions {
     /// Whether placeholders may stand for all missing programs, from the start of the command to its end.
     pub const fn allows_all_placeholders(&self) -> bool {
         !self.is_streamed && !self.has_named_devices
+    }
+
+    /// Notes that the payload does not fit the input type of the handler, whose function has therefore not begun.
+    pub fn note_unread_payload(&self) {
+        self.unread_payload.get_or_init(|| ());
+    }
+
+    /// Whether the handler has rejected the payload before its function began.
+    pub fn is_payload_unread(&self) -> bool {
+        self.unread_payload.get().is_some()
     }
 
     /// Takes the reason that the runner has given.

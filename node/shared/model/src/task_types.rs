@@ -9,6 +9,7 @@ pub mod data;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
 pub mod folder;
+pub mod handler_notes;
 #[cfg(feature = "http")]
 pub mod http;
 pub mod places;

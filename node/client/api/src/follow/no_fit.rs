@@ -24,6 +24,8 @@ pub struct NoFitReason {
     pub words: String,
     /// The task's type, if the closest device has never heard of it.
     pub unknown_type: Option<String>,
+    /// The worker that has offered the task's type has stopped.
+    pub has_worker_stopped: bool,
 }
 
 impl NoFitReason {
@@ -44,7 +46,8 @@ impl NoFitReason {
             _ => None,
         };
         let words = optional_words(cause, detail).unwrap_or("no device meets its requirements");
-        Self { words: words.to_owned(), unknown_type }
+        let has_worker_stopped = matches!(cause.map(CodedReason::kind), Some(ReasonKind::WorkerStopped { .. }));
+        Self { words: words.to_owned(), unknown_type, has_worker_stopped }
     }
 }
 

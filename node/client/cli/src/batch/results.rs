@@ -241,6 +241,9 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
     row.status = view.status.clone();
     row.device = view.device.clone().unwrap_or_default();
     row.error = view.error.as_ref().map(error_line).unwrap_or_default();
+    if crate::deliver::task_result::handler_traceback(&view).is_some() {
+        return Ok(());
+    }
     let Some(mut output) = command_output(&view) else {
         let Some(result) = view.result.as_deref().map(RawValue::get) else {
             let error = CliError::new(ExitKind::Failed, "the result was too long to be stored", "", "");

@@ -97,6 +97,11 @@ async fn print_plain<W: Write>(
         return Ok(left.missing(id));
     }
 
+    if let Some(traceback) = handler_traceback(view) {
+        traceback.lines().for_each(notice);
+        return Ok(None);
+    }
+
     let Some(result) = &view.result else {
         let hint = "let the task return less, or leave large data in a file or a blob";
         let too_long = CliError::new(ExitKind::Failed, "the result was too long to be stored", "", hint);
@@ -110,6 +115,19 @@ async fn print_plain<W: Write>(
         notice(&format!("rc-node: this is the result; the task also printed: rc-node logs {id}"));
     }
     Ok(None)
+}
+
+/// The traceback of a worker's handler, which a failed task has in place of a result.
+pub(crate) fn handler_traceback(view: &ResultView) -> Option<String> {
+    #[derive(serde::Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct HandlerFailure {
+        traceback: String,
+    }
+
+    view.error.as_ref()?;
+    let failure: HandlerFailure = serde_json::from_str(view.result.as_ref()?.get()).ok()?;
+    Some(failure.traceback)
 }
 
 fn not_ended(view: &ResultView) -> CliError {

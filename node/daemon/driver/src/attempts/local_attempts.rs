@@ -11,7 +11,7 @@ use crate::attempts::fetch_ahead::FetchesAhead;
 use crate::attempts::long_runs::LongRuns;
 use crate::attempts::private_output::without_output;
 use crate::attempts::suspensions::{SuspensionLog, why_suspended};
-use crate::attempts::{attempt_settings, conversion};
+use crate::attempts::{attempt_settings, conversion, other_versions};
 use crate::submit::blob_replicas::DepartureRisk;
 use crate::tasks::overdue;
 use crate::telemetry::log_fields::trace_id;
@@ -375,7 +375,8 @@ impl LocalAttempts {
         // The wall clock may have been corrected since the start.
         let started_wall_ms = now.wall_ms.saturating_sub(ran_ms);
 
-        let mark = self.settings.remove(&(task, epoch)).and_then(|settings| settings.reruns.take_mark());
+        let settings = self.settings.remove(&(task, epoch));
+        let mark = settings.as_ref().and_then(|settings| settings.reruns.take_mark());
         let mut outcome =
             conversion::outcome(ended, mark, started_wall_ms, now.wall_ms, self.blobs().payload_bytes_max());
 
@@ -390,7 +391,11 @@ impl LocalAttempts {
         {
             outcome.body = conversion::with_fields(&json!({ "warm_key": key }), &outcome.body);
         }
-        outcome
+
+        match settings.and_then(|settings| other_versions::mark(task, &outcome, &settings.reruns, view)) {
+            Some(mark) => outcome.with_rerun_mark(&mark),
+            None => outcome,
+        }
     }
 
     /// Handles an event of a transfer, and returns the input for the scheduler, if one is due now.

@@ -1,7 +1,7 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
-use super::device_notes::with_notes;
+use super::device_notes::{stopped_worker, with_notes};
 use super::interruptions::suspension;
 use super::stopping_replicas::stop_wait;
 use crate::handle::restart_drain::fits_after_restart;
@@ -350,6 +350,10 @@ pub(super) fn waiting_for_device(
         None => {}
     }
 
+    if let Some(cause) = stopped_worker(view, spec, rows) {
+        return StatusNow::waits(unless_retrying(Status::Pending), Reason::NoEligibleDevice, cause);
+    }
+
     match nearest_words(rows) {
         Some((reason, detail)) => {
             let cause = CodedReason::closest_device(rows);
@@ -420,8 +424,9 @@ pub(super) fn is_last(state: &ResolvedState<'_>, spec: Option<&TaskSpec>) -> boo
         || lease.attempt > spec.retry.max_retries;
     // Such an attempt has not started, because only other devices have its program. The task goes to one of them.
     let awaits_program = outcome.cause() == Some(RerunCause::AwaitsProgram);
+    let awaits_version = outcome.cause() == Some(RerunCause::RejectedPayload);
     // A killed task usually starts again, whatever its retry policy.
-    is_final && !awaits_program && outcome.device_fault() != Some(DeviceFault::Killed)
+    is_final && !awaits_program && !awaits_version && outcome.device_fault() != Some(DeviceFault::Killed)
 }
 
 /// The status of a task that waits before its next attempt.

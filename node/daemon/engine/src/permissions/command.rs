@@ -11,6 +11,7 @@ use rc_node_model::task::limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{
     AGENTS_DIR, CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed, sweep_work_root,
 };
+use rc_node_runner::handlers::program_fingerprint::ProgramFingerprint;
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::directory::FileStatus;
 use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier, own_executable, removal, work_roots};
@@ -166,6 +167,7 @@ pub(crate) fn scripts(
         Arc::new(OwnProgram {
             warm: config.warm_scripts.get(&name).copied(),
             pool: Arc::clone(pool),
+            fingerprint: ProgramFingerprint::new(&argv),
             name,
             argv,
             network,
@@ -189,6 +191,7 @@ struct OwnProgram {
     /// The time for which an idle process stays.
     warm: Option<Duration>,
     pool: Arc<WarmPool>,
+    fingerprint: ProgramFingerprint,
 }
 
 impl OwnProgram {
@@ -228,6 +231,10 @@ impl TaskHandler for OwnProgram {
 
     fn runs_inline(&self) -> bool {
         true
+    }
+
+    fn fingerprint(&self) -> Option<String> {
+        Some(self.fingerprint.current())
     }
 
     fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {

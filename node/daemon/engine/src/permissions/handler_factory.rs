@@ -168,6 +168,7 @@ impl HandlerFactory {
             handler = Some(environments.iter().cloned().fold(granted, CommandHandler::with_environments));
         }
 
+        let own_handlers = scripts.iter().chain(&config.handlers).map(Arc::downgrade).collect();
         #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "only Linux has views"))]
         let mut types = types::registry(&config, &self.parts, own_paths, handler, scripts)?;
         #[cfg(target_os = "linux")]
@@ -188,6 +189,8 @@ impl HandlerFactory {
             lacks: types::lacks(&types.registry).into_iter().chain(failing).collect(),
             paths: types::granted_paths(&config.allowed_paths, &types.permissions),
             permissions: types.permissions,
+            own_handlers,
+            stopped_types: self.workers.stopped_types(),
             ..offer
         };
         Ok(GrantedHandlers { config, registry: types.registry, offer, download_permit, environments })

@@ -8,12 +8,15 @@ use rc_node_model::catalog::is_system_task;
 use rc_node_model::routes::{HandlerOffer, OfferedHandler};
 use rc_node_model::task::limits::FILESYSTEM;
 use rc_node_model::task::warm::parse_idle_time;
+use rc_node_model::task_types::handler_notes::{FINGERPRINT_BYTES_MAX, STOPPED_TYPES_MAX, is_fingerprint};
 use rc_node_model::task_types::{built_in, is_type_name};
 use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, HardwareGrants, WarmPool, is_closed};
+use rc_node_runner::handlers::program_fingerprint::ProgramFingerprint;
 use rc_node_runner::handlers::script::ScriptHandler;
+use rc_node_runner::handlers::worker_protocol::{self, SubtaskApi};
 use rc_node_sandbox::Sandbox;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Limit on the task types of all workers, which travel in the device's record.
@@ -24,6 +27,8 @@ const TYPES_MAX: usize = 64;
 pub(super) struct WorkerHandlers {
     by_type: BTreeMap<String, WorkerHandler>,
     offer_count: u64,
+    /// The types that no worker offers any more, the latest last.
+    stopped: Vec<String>,
 }
 
 struct WorkerHandler {
@@ -31,6 +36,7 @@ struct WorkerHandler {
     idle_time: Duration,
     /// A worker that is started again may have new code, so its tasks must get new processes.
     version: String,
+    subtask_api: Weak<dyn SubtaskApi>,
 }
 
 impl WorkerHandlers {
@@ -39,7 +45,12 @@ impl WorkerHandlers {
     }
 
     /// Adds all handlers of an offer or none, and returns their task types.
-    pub(super) fn add(&mut self, offer: HandlerOffer, config: &NodeConfig) -> Result<BTreeSet<String>, InvalidRequest> {
+    pub(super) fn add(
+        &mut self,
+        offer: HandlerOffer,
+        subtask_api: &Weak<dyn SubtaskApi>,
+        config: &NodeConfig,
+    ) -> Result<BTreeSet<String>, InvalidRequest> {
         if offer.handlers.is_empty() {
             return Err(InvalidRequest::new("handlers", "is empty; register a handler first"));
         }
@@ -52,11 +63,12 @@ impl WorkerHandlers {
 
         self.offer_count += 1;
         let mut checked = BTreeMap::new();
-        for (task_type, program) in offer.handlers {
+        for (task_type, mut program) in offer.handlers {
             self.check_name(&task_type, config)?;
             let idle_time = check_program(&task_type, &program)?;
             let version = format!("{task_type} {}", self.offer_count);
-            checked.insert(task_type, WorkerHandler { program, idle_time, version });
+            program.fingerprint.get_or_insert_with(|| ProgramFingerprint::new(&program.command).current());
+            checked.insert(task_type, WorkerHandler { program, idle_time, version, subtask_api: subtask_api.clone() });
         }
 
         let task_types = checked.keys().cloned().collect();
@@ -68,6 +80,17 @@ impl WorkerHandlers {
     pub(super) fn remove(&mut self, task_types: &BTreeSet<String>) -> Vec<String> {
         let removed = task_types.iter().filter_map(|task_type| self.by_type.remove(task_type));
         removed.map(|handler| handler.version).collect()
+    }
+
+    /// Remembers that the worker of these types has stopped.
+    pub(super) fn note_stop(&mut self, task_types: &BTreeSet<String>) {
+        self.stopped.retain(|task_type| !task_types.contains(task_type) && !self.by_type.contains_key(task_type));
+        self.stopped.extend(task_types.iter().cloned());
+        self.stopped.drain(..self.stopped.len().saturating_sub(STOPPED_TYPES_MAX));
+    }
+
+    pub(super) fn stopped_types(&self) -> Vec<String> {
+        self.stopped.iter().filter(|task_type| !self.by_type.contains_key(*task_type)).cloned().collect()
     }
 
     fn check_name(&self, task_type: &str, config: &NodeConfig) -> Result<(), InvalidRequest> {
@@ -121,16 +144,20 @@ impl WorkerHandlers {
         let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
 
         let mut handlers: Vec<Arc<dyn TaskHandler>> = Vec::new();
-        for (task_type, WorkerHandler { program, idle_time, version }) in &self.by_type {
+        for (task_type, WorkerHandler { program, idle_time, version, subtask_api }) in &self.by_type {
             // Links are resolved now, as for the paths that the owner allows.
             let writable: Vec<_> = program.writable.iter().filter_map(|path| path.canonicalize().ok()).collect();
             let grants = CommandGrants { network, read: true, write: true, paths: writable.clone() };
             let software = [&config.software[..], &program.software].concat();
-            let runner = CommandHandler::new(Arc::clone(sandbox), sandbox.work_root().to_owned(), grants)
+            let mut runner = CommandHandler::new(Arc::clone(sandbox), sandbox.work_root().to_owned(), grants)
+                .for_worker()
                 .with_software(&software)
                 .with_disk_notes(&config.data_dir)
                 .with_hardware(Arc::clone(hardware))
                 .with_warm_program(Arc::clone(pool), *idle_time, version.clone());
+            if program.protocol >= Some(worker_protocol::VERSION) {
+                runner = runner.with_subtask_api(subtask_api.clone());
+            }
 
             // Without a file sandbox, a request for certain files would be refused.
             let files = if runner.enforces().contains(&FILESYSTEM) { writable } else { Vec::new() };
@@ -157,6 +184,10 @@ fn check_program(task_type: &str, program: &OfferedHandler) -> Result<Duration, 
         if limit == Some(0) {
             return Err(InvalidRequest::new(field(name), "must be above 0"));
         }
+    }
+    if program.fingerprint.as_ref().is_some_and(|text| !is_fingerprint(text)) {
+        let message = format!("must have 1 to {FINGERPRINT_BYTES_MAX} printable ASCII characters");
+        return Err(InvalidRequest::new(field("fingerprint"), message));
     }
 
     parse_idle_time(&program.warm).map_err(|why| InvalidRequest::new(field("warm"), why))

@@ -110,6 +110,8 @@ pub struct CommandHandler {
     #[cfg(target_os = "linux")]
     views: inputs::local_view::ViewSlot,
     grants: CommandGrants,
+    /// Its commands are the processes of a worker's handler.
+    runs_worker: bool,
     /// The data directory with the notes of the device's disks.
     disk_notes: Option<PathBuf>,
     hardware: Arc<HardwareGrants>,
@@ -160,6 +162,7 @@ impl CommandHandler {
             #[cfg(target_os = "linux")]
             views: Arc::default(),
             grants,
+            runs_worker: false,
             disk_notes: None,
             hardware,
             software,
@@ -201,6 +204,14 @@ impl CommandHandler {
         #[cfg(unix)]
         self.end_idle_processes();
         Self { grants, ..self }
+    }
+
+    /// Treats its commands as the processes of a worker's handler. Their output says nothing about their end, and only an
+    /// observed kill runs their task again.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn for_worker(self) -> Self {
+        Self { runs_worker: true, ..self }
     }
 
     /// Lets every command read these files and directories, and find the programs in them.

@@ -1,8 +1,9 @@
 //! Runs a program of the device's owner, in any language, as a task type.
 //!
 //! Each task is one process. It gets the payload as JSON on stdin and prints the result as JSON to stdout. A line
-//! `{"progress": 40, "text": "…"}` on stderr reports progress; every other line there is the task's stderr. The handler
-//! of `command` starts the program, with the same limits and sandbox.
+//! `{"progress": 40, "text": "…"}` on stderr reports progress; every other line there is the task's stderr. A program
+//! that fails with the last line `{"invalid_payload": "…"}` has rejected its payload. The handler of `command` starts the
+//! program, with the same limits and sandbox.
 
 use rc_node_base::locks::{locked, unpoisoned};
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ use rc_node_base::pairs::in_one_line;
 use rc_node_base::text::decode;
 use rc_node_model::command::payload::CommandPayload;
 
-use super::DeviceFault;
+use super::{DeviceFault, worker_protocol};
 use rc_node_base::units::show_duration;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_guess::errors::paths::{names_argument, reports_missing_file_or_module};
@@ -29,16 +30,11 @@ use rc_scheduler::RerunCause;
 /// Longest result, bytes.
 const RESULT_BYTES_MAX: usize = 1 << 20;
 
-/// The same for the handler of a worker, which returns values such as images and arrays.
-const WORKER_RESULT_BYTES_MAX: usize = 16 << 20;
-
 /// Longest line on stderr that can report progress, bytes.
 const LINE_BYTES_MAX: usize = 4096;
 
 /// Longest part of stderr that is quoted in an error, bytes.
 const LAST_WORDS_BYTES_MAX: usize = 300;
-/// The same for a worker's program, whose last line is the whole error, with advice.
-const WORKER_ERROR_BYTES_MAX: usize = 1_000;
 
 /// Why a file or a module may be missing.
 const UNSEEN: &str = "a program sees only the files that its command names, and the directories of --software";
@@ -68,7 +64,12 @@ impl ScriptHandler {
     }
 
     const fn result_bytes_max(&self) -> usize {
-        if self.offer.is_some() { WORKER_RESULT_BYTES_MAX } else { RESULT_BYTES_MAX }
+        if self.offer.is_some() { worker_protocol::RESULT_BYTES_MAX } else { RESULT_BYTES_MAX }
+    }
+
+    /// Whether the program speaks version 2 of the worker protocol, which needs a warm process.
+    fn speaks_messages(&self) -> bool {
+        cfg!(unix) && self.offer.as_ref().is_some_and(|offer| offer.protocol >= Some(worker_protocol::VERSION))
     }
 
     /// The context for the program: the same attempt, but progress lines are taken out of its stderr.
@@ -96,7 +97,9 @@ impl ScriptHandler {
         }
 
         let sink = StderrSplitter { ctx: ctx.clone(), line: Mutex::default() };
-        TaskContext::new(info, limits, ctx.cancel_token().clone(), Some(Arc::new(sink))).with_suspension_of(ctx)
+        let inner = TaskContext::new(info, limits, ctx.cancel_token().clone(), Some(Arc::new(sink)));
+        let blobs = if self.speaks_messages() { ctx.blobs().cloned() } else { None };
+        inner.with_blobs(blobs).with_suspension_of(ctx)
     }
 
     fn command(&self, payload: String) -> Value {
@@ -114,13 +117,28 @@ impl ScriptHandler {
 
     /// Adds the program's last words to the error of the command, and removes advice that only suits commands.
     fn explain_failure(&self, mut error: TaskError, stderr: &[u8], ctx: &TaskContext) -> TaskError {
+        let exit_code = error.result.as_ref().and_then(|result| result["return_code"].as_i64());
+        if self.speaks_messages() && exit_code.is_none() {
+            // The process has not ended, so the error is its own report or the node's.
+            return error;
+        }
         // The output is no result of this type.
-        let exit_code = error.result.take().and_then(|result| result["return_code"].as_i64());
+        error.result = None;
+
+        if error.class == ErrorClass::TaskError
+            && !self.speaks_messages()
+            && let Some(why) = rejection(stderr)
+        {
+            ctx.set_device_fault(None);
+            ctx.settings().reruns.note_unread_payload();
+            return TaskError::invalid(worker_protocol::shortened(&why));
+        }
 
         if let Some(offer) = &self.offer {
             if error.class == ErrorClass::TaskError
                 && exit_code == Some(1)
-                && let Some(words) = last_words(stderr, WORKER_ERROR_BYTES_MAX)
+                && !self.speaks_messages()
+                && let Some(words) = last_words(stderr, worker_protocol::ERROR_BYTES_MAX)
             {
                 return TaskError::task(words);
             }
@@ -143,7 +161,7 @@ impl ScriptHandler {
         let Some(words) = last_words(stderr, LAST_WORDS_BYTES_MAX) else { return error };
 
         error.message = format!("{}: {words}", error.message);
-        if reports_missing_file_or_module(&words) {
+        if self.offer.is_none() && reports_missing_file_or_module(&words) {
             error.message.push_str(&format!(" ({UNSEEN})"));
             // Most likely, its interpreter did not find the program itself.
             if names_argument(&words, &self.argv) && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true) {
@@ -162,6 +180,10 @@ impl TaskHandler for ScriptHandler {
 
     fn runs_inline(&self) -> bool {
         self.runner.runs_inline()
+    }
+
+    fn fingerprint(&self) -> Option<String> {
+        self.offer.as_ref()?.fingerprint.clone()
     }
 
     fn passes_on(&self) -> rc_node_model::json::payload_fields::PassedOn {
@@ -183,9 +205,16 @@ impl TaskHandler for ScriptHandler {
             ctx.set_over_own_limit();
         }
 
+        for blob in inner.blobs_made() {
+            ctx.leave_blob(blob)?;
+        }
+
         let (stdout, stderr) = inner.captured();
         if let Err(error) = done {
             return Err(self.explain_failure(error, &stderr.bytes, &ctx));
+        }
+        if self.speaks_messages() && stdout.bytes.is_empty() {
+            return Err(TaskError::task("the handler's process exited with code 0, but without a result"));
         }
         if stdout.truncated {
             let verb = if self.offer.is_some() { "returned" } else { "printed" };
@@ -211,6 +240,18 @@ fn last_words(stderr: &[u8], bytes_max: usize) -> Option<String> {
     let line =
         text.lines().rev().map(str::trim).find(|line| !line.is_empty() && progress(line.as_bytes()).is_none())?;
     Some(line[..line.floor_char_boundary(bytes_max)].to_owned())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ScriptRejection {
+    invalid_payload: String,
+}
+
+/// The reason with which a program has rejected its payload.
+fn rejection(stderr: &[u8]) -> Option<String> {
+    let said: ScriptRejection = serde_json::from_str(&last_words(stderr, usize::MAX)?).ok()?;
+    Some(said.invalid_payload)
 }
 
 #[derive(Deserialize)]

@@ -45,6 +45,10 @@ reasons! {
     AllBusy "all_busy" => "all suitable devices are busy",
     BusyMayBeSooner "busy_may_be_sooner" => "a busy device may finish it sooner than the free ones",
     WaitsForProgram "waits_for_program" => "waits for a device that has its programs",
+    WorkerStopped "worker_stopped" { task_type: String, device: String } => format!(
+        "the worker of {} on {} has stopped; to start one, run the program that offers this type again, on any device",
+        escaped(task_type), escaped(device)
+    ),
     NotAcceptedYet "not_accepted_yet" => "no suitable device has accepted it yet",
     DevicesLeft "devices_left" =>
         "every device that it may run on has left the cluster; submit it again for another one",
@@ -144,7 +148,7 @@ reasons! {
     OnceUpgraded "once_upgraded" => "once it runs a newer rc-node",
     OnceFitForLocal "once_fit_for_local" => "once it can use --with local",
     OnceConfigured "once_configured" { task_type: String } =>
-        format!("once its configuration file has [handlers.{}]", escaped(task_type)),
+        format!("once its configuration file has [handlers.{}], or a worker offers the type there", escaped(task_type)),
     OnceBandwidthSet "once_bandwidth_set" { mbps: u64 } =>
         format!("once its node is restarted with --bandwidth {mbps}"),
     WhenOnline "when_online" => "when it is online again",

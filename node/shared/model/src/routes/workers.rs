@@ -20,8 +20,7 @@ pub struct HandlerOffer {
     pub handlers: BTreeMap<String, OfferedHandler>,
 }
 
-/// A program that reads one payload per line, and prints one result for each. If it exits with code 1, its last line
-/// on standard error is the task's error.
+/// A program that runs one task after another, as the manual's page `worker-protocol` describes.
 #[derive(Debug, Clone, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -46,4 +45,10 @@ pub struct OfferedHandler {
     /// Limit on the memory of the program.
     #[serde(default)]
     pub memory_bytes_max: Option<u64>,
+    /// The latest version of the worker protocol that the program speaks. The default is 1.
+    #[serde(default)]
+    pub protocol: Option<u32>,
+    /// Identifies the handler's code. The default is a hash of `command` and the files that it names.
+    #[serde(default)]
+    pub fingerprint: Option<String>,
 }

@@ -12,7 +12,7 @@ use rc_node_model::routes::PEERS;
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::WhyNot;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A device that does not offer a task type, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -80,6 +80,9 @@ fn with_allow(why: &str, allow: Option<&String>) -> String {
 struct TypeRow {
     task_type: String,
     devices: Vec<String>,
+    /// The version of the handler on each of these devices that states one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    fingerprints: BTreeMap<String, String>,
     without: Vec<UnsupportedDevice>,
 }
 
@@ -103,7 +106,7 @@ pub(crate) async fn task(paths: &NodePaths, args: TaskArgs) -> Result<u8, CliErr
     for name in modules {
         let (devices, without) =
             wasm.map_or_else(Default::default, |at| (rows[at].devices.clone(), rows[at].without.clone()));
-        rows.push(TypeRow { task_type: name, devices, without });
+        rows.push(TypeRow { task_type: name, devices, fingerprints: BTreeMap::new(), without });
     }
 
     FormatPrinter::stdout(output.output).list(&rows)?;
@@ -115,10 +118,15 @@ fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
     let reported = peers.iter().flat_map(|peer| peer.task_types.iter().cloned());
     let types: BTreeSet<String> = known.chain(reported).collect();
     let row = |task_type: String| {
-        let mut row = TypeRow { task_type, devices: Vec::new(), without: Vec::new() };
+        let mut row = TypeRow { task_type, devices: Vec::new(), fingerprints: BTreeMap::new(), without: Vec::new() };
         for peer in peers {
             match why_not(peer, &row.task_type) {
-                None => row.devices.push(peer.shown_name().to_owned()),
+                None => {
+                    row.devices.push(peer.shown_name().to_owned());
+                    if let Some(fingerprint) = peer.fingerprints.get(&row.task_type) {
+                        row.fingerprints.insert(peer.shown_name().to_owned(), fingerprint.clone());
+                    }
+                }
                 Some(why) => row.without.push(UnsupportedDevice { device: peer.shown_name().to_owned(), why }),
             }
         }
@@ -153,6 +161,22 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
     (!peer.blocked.is_empty()).then(|| UnavailableReason::Blocked(peer.why_blocked()))
 }
 
+impl TypeRow {
+    /// Names each fingerprint once, after the devices that have it.
+    fn devices_by_version(&self) -> String {
+        let mut versions: BTreeMap<Option<&String>, Vec<&str>> = BTreeMap::new();
+        for device in &self.devices {
+            versions.entry(self.fingerprints.get(device)).or_default().push(device);
+        }
+
+        let say = |(fingerprint, devices): (Option<&String>, Vec<&str>)| match fingerprint {
+            Some(fingerprint) => format!("{} ({fingerprint})", devices.join(", ")),
+            None => devices.join(", "),
+        };
+        versions.into_iter().map(say).collect::<Vec<_>>().join("; ")
+    }
+}
+
 impl TableRow for TypeRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["TYPE", "DEVICES", "NOT AVAILABLE ON"], &[]);
     const FIT: TableFit = TableFit { spare: &[], clipped: &["DEVICES"] };
@@ -162,7 +186,7 @@ impl TableRow for TypeRow {
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
             StyledCell::new(&self.task_type),
-            StyledCell::new(self.devices.join(", ")),
+            StyledCell::new(self.devices_by_version()),
             StyledCell { text: by_reason(&self.without), paint: ColourRole::Dim },
         ]
     }

@@ -69,7 +69,12 @@ pub(in crate::jobs) async fn unfit<N: NodeApi>(
         if let Some((_, why)) = nearest_words(&found.rows)
             && waits
         {
-            let cause = CodedReason::closest_device(&found.rows);
+            let (why, cause) = match found.cause {
+                Some(cause) if matches!(cause.kind(), ReasonKind::WorkerStopped { .. }) => {
+                    (cause.text().to_owned(), Some(cause))
+                }
+                _ => (why, CodedReason::closest_device(&found.rows)),
+            };
             unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why, cause });
         }
     }

@@ -1,4 +1,4 @@
-//! Reports a task whose type no device has. Such a type is usually the name of a program.
+//! Reports a task whose type no device has. Such a type is usually the name of a program, or its worker has stopped.
 
 use crate::describe::meant_line::instead_of_type;
 use crate::error::CliError;
@@ -14,7 +14,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Returns a notice with a hint if the request has a single task, and no device has its type.
 pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView]) -> Option<String> {
     let [view] = accepted else { return None };
-    let task_type = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).unknown_type?;
+    let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
+    let fate = if session.is_embedded() { "the task stays queued" } else { "`rc-node cancel last` cancels the task" };
+    if why.has_worker_stopped {
+        return Some(format!("{}\nthe task waits for a worker; {fate}", why.words));
+    }
+    let task_type = why.unknown_type?;
 
     // The reason describes only the device that comes closest to being suitable, so check all devices. One without a
     // platform has not described itself yet, and may have any type. One that lists the type in `lacks` knows the type,
@@ -25,8 +30,8 @@ pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView])
         }
     }
 
-    let fate = if session.is_embedded() { "the task stays queued" } else { "`rc-node cancel last` cancels the task" };
-    Some(format!("no device has the task type {task_type}; {fate}\n{}", instead_of_type(&task_type)))
+    let for_worker = "for a type of your own, start its worker; see: rc-node help task-types";
+    Some(format!("no device has the task type {task_type}; {fate}\n{}\n{for_worker}", instead_of_type(&task_type)))
 }
 
 /// Waits silently for a device that has the task's type, because one may be about to connect. Returns `false` after the
@@ -38,7 +43,7 @@ pub(super) async fn finds_device(session: &mut NodeSession, id: &str) -> Result<
         if timer.verdict(&task).is_some() {
             return Ok(false);
         }
-        if NoFitReason::of(&task).is_none_or(|why| why.unknown_type.is_none()) {
+        if NoFitReason::of(&task).is_none_or(|why| why.unknown_type.is_none() && !why.has_worker_stopped) {
             return Ok(true);
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -127,8 +127,8 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
-        let stdout = &result.output.stdout;
-        let stderr = &result.output.stderr;
+        let stdout = if self.runs_worker { "" } else { result.output.stdout.as_str() };
+        let stderr = if self.runs_worker { "" } else { result.output.stderr.as_str() };
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,
@@ -145,7 +145,7 @@ impl CommandHandler {
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::system::android::is_android(),
             needs: &needs,
-            has_outside_effects: ctx.settings().reruns.traits.has_outside_effects(),
+            has_outside_effects: self.has_outside_effects(ctx),
         });
         let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
             if let Some(program) = missed_after_output(&payload, &inputs, stdout, stderr) {
@@ -206,6 +206,13 @@ impl CommandHandler {
         Err(error.with_result(result))
     }
 
+    /// Whether a second run could repeat an effect. A task's traits do not show the paths that a worker may change.
+    fn has_outside_effects(&self, ctx: &TaskContext) -> bool {
+        let traits = &ctx.settings().reruns.traits;
+        let has_writable_paths = self.runs_worker && !self.grants.paths.is_empty();
+        traits.has_outside_effects() || (has_writable_paths && !traits.is_idempotent)
+    }
+
     /// Whether a command has to run again without a withdrawn placeholder. No other device has the program, and the command
     /// may have chosen it only because it has seen the placeholder.
     async fn needs_fallback(&self, ctx: &TaskContext, program: &str) -> bool {
@@ -228,6 +235,7 @@ impl CommandHandler {
         let others = reruns.permitted(cause);
         let devices = match (cause, program) {
             _ if payload.terminal.is_some() || payload.beside.is_some() => None,
+            _ if self.runs_worker && !matches!(cause, RerunCause::Kill | RerunCause::OutOfMemory) => None,
             (RerunCause::SuspectedDevice, _) => (!others.is_empty() && payload.may_move()).then(Vec::new),
             (RerunCause::MissingProgram | RerunCause::MissingInPipeline, _) if self.has_own_system(ctx, payload) => {
                 None
@@ -250,7 +258,7 @@ impl CommandHandler {
     /// Leaves a command whose files do not fit to another device. With outside effects it fails for good, because the
     /// default retry policy would repeat them.
     async fn after_lack_of_room(&self, ctx: &TaskContext, payload: &CheckedCommand) {
-        if ctx.settings().reruns.traits.has_outside_effects() {
+        if self.has_outside_effects(ctx) {
             ctx.set_over_own_limit();
         } else {
             self.ask_for_rerun(ctx, payload, RerunCause::SuspectedKill, None).await;

@@ -3,13 +3,15 @@
 //! Such a process is started like any other, and its tasks end like any other. Does not decide where a task runs.
 
 mod call;
+mod dialogue;
 mod meter;
 mod pool;
 mod process;
+mod subtasks;
 
 use std::ffi::OsString;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use serde::de::IgnoredAny;
@@ -38,6 +40,7 @@ use crate::handlers::command::confinement::workdir::WorkDir;
 use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::inputs::data::TaskData;
 use crate::handlers::command::inputs::files;
+use crate::handlers::worker_protocol::{self, SubtaskApi};
 
 /// The variables that describe one attempt. A warm process finds them in [`TASK_FILE`], not in its environment.
 const ATTEMPT_VARIABLES: [&str; 4] = ["RC_TASK_ID", "RC_TASK_EPOCH", "RC_TASK_ATTEMPT", "RC_TRACEPARENT"];
@@ -54,6 +57,8 @@ pub(crate) struct WarmSettings {
     pool: Arc<WarmPool>,
     /// For a task type of the owner: its idle time, and a text that changes with its program.
     own_program: Option<(Duration, String)>,
+    /// Set if the program speaks version 2 of the worker protocol. It lives as long as the worker's offer.
+    subtask_api: Option<Weak<dyn SubtaskApi>>,
 }
 
 /// A task that runs in a warm process.
@@ -72,7 +77,7 @@ impl CommandHandler {
     #[must_use]
     #[doc(hidden)]
     pub fn with_warm_pool(mut self, pool: Arc<WarmPool>) -> Self {
-        self.warm = Some(WarmSettings { pool, own_program: None });
+        self.warm = Some(WarmSettings { pool, own_program: None, subtask_api: None });
         self
     }
 
@@ -80,7 +85,17 @@ impl CommandHandler {
     #[must_use]
     #[doc(hidden)]
     pub fn with_warm_program(mut self, pool: Arc<WarmPool>, idle_time: Duration, version: String) -> Self {
-        self.warm = Some(WarmSettings { pool, own_program: Some((idle_time, version)) });
+        self.warm = Some(WarmSettings { pool, own_program: Some((idle_time, version)), subtask_api: None });
+        self
+    }
+
+    /// Speaks version 2 of the worker protocol with the warm program.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_subtask_api(mut self, api: Weak<dyn SubtaskApi>) -> Self {
+        if let Some(settings) = &mut self.warm {
+            settings.subtask_api = Some(api);
+        }
         self
     }
 
@@ -147,6 +162,11 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         self.name_absent_disks(ctx, &payload, &[]);
 
+        let subtask_api = match &task.settings.subtask_api {
+            // The worker has just stopped, and the node is about to give this attempt back.
+            Some(api) => Some(api.upgrade().ok_or_else(TaskError::stopped)?),
+            None => None,
+        };
         let pool = &task.settings.pool;
         let kills = SystemKills::now();
         let (process, outcome) = loop {
@@ -159,22 +179,26 @@ impl CommandHandler {
             };
             ctx.set_device_fault(None);
 
-            let outcome = call::call(ctx, &mut process, input, payload.timeout).await;
+            let outcome = match &subtask_api {
+                Some(api) => call::converse(ctx, &mut process, input, payload.timeout, Arc::clone(api)).await,
+                None => call::call(ctx, &mut process, input, payload.timeout).await,
+            };
             match outcome {
                 Ok(CallOutcome { end: CallEnd::Unread, .. }) if was_idle => process.end().await,
                 outcome => break (process, outcome),
             }
         };
 
-        let (end, ended) = match outcome {
-            Ok(CallOutcome { end, ended }) => (Some(end), Ok(ended)),
-            Err(error) => (None, Err(error)),
+        let (end, ended, reported) = match outcome {
+            Ok(CallOutcome { end, ended, reported }) => (Some(end), Ok(ended), reported),
+            Err(error) => (None, Err(error), None),
         };
         let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.memory_kills.count() == 0;
         // The real answer may still come, and must not reach the next task.
         let is_json = || serde_json::from_slice::<IgnoredAny>(&ctx.captured().0.bytes).is_ok();
 
         if stays
+            && subtask_api.is_none()
             && (end != Some(CallEnd::Answered { is_one_line: true })
                 || task.settings.own_program.is_some() && !is_json())
         {
@@ -191,6 +215,9 @@ impl CommandHandler {
             process.end().await;
         }
 
+        if let Some(error) = reported {
+            return Err(error);
+        }
         match (done, end) {
             (Err(error), Some(CallEnd::Stalled)) => Err(TaskError { result: error.result, ..TaskError::task(STALLED) }),
             (Err(_), Some(CallEnd::NotOneLine)) => Err(TaskError::invalid(NOT_ONE_LINE)),
@@ -226,6 +253,11 @@ impl CommandHandler {
         let adjust = |program: &mut ProgramSpec| {
             program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));
             program.env.extend(own);
+            if task.settings.subtask_api.is_some() {
+                program
+                    .env
+                    .push((worker_protocol::VERSION_VARIABLE.into(), worker_protocol::VERSION.to_string().into()));
+            }
         };
 
         let launched = self

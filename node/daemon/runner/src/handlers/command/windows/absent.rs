@@ -144,6 +144,11 @@ impl CommandHandler {
     }
 
     #[must_use]
+    pub fn with_subtask_api(self, _: std::sync::Weak<dyn crate::handlers::worker_protocol::SubtaskApi>) -> Self {
+        self
+    }
+
+    #[must_use]
     pub fn with_environments(self, never: std::convert::Infallible) -> Self {
         match never {}
     }

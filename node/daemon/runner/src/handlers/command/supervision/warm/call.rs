@@ -1,31 +1,39 @@
 //! Gives one task to a warm process, and collects its output.
 //!
-//! The first line on stdout does not end the task: it may be a stray `print`, and the real answer would then reach the
-//! next task. So the process gets a blank, which begins its next line. When it has read that, it is done with this
-//! task, and all that it has printed for it is in the pipes.
+//! Without the worker protocol, the first line on stdout does not end the task: it may be a stray `print`, and the real
+//! answer would then reach the next task. So the process gets a blank, which begins its next line. When it has read
+//! that, it is done with this task, and all that it has printed for it is in the pipes.
 
+use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::ChildStdin;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task::error::TaskError;
-use rc_node_sandbox::ProcessExit;
+use rc_node_sandbox::{PIPE_GRACE, ProcessExit, SandboxedProcess};
+use rc_scheduler::DeviceFault;
 
+use super::dialogue::{DialogueEnd, TaskDialogue};
 use super::meter::ProcessMeter;
 use super::not_prepared;
 use super::process::WarmProcess;
+use super::subtasks::AttemptSubtasks;
 use crate::handlers::command::supervision::output::collect;
 use crate::handlers::command::supervision::output_spill::OutputSpill;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause, wait_failed};
 use crate::handlers::command::supervision::suspension::SuspendableCommand;
+use crate::handlers::worker_protocol::SubtaskApi;
 
 /// A process that waits for input for so long without an answer will never give one.
 const STALL_TIME: Duration = Duration::from_secs(3);
@@ -43,7 +51,7 @@ pub(super) enum CallEnd {
     Unread,
     /// It waited for more input without an answer.
     Stalled,
-    /// The input was not one line.
+    /// The input was not one line, or a line of the output was no message.
     NotOneLine,
     /// It has exited, or was stopped or suspended.
     Ended,
@@ -53,9 +61,11 @@ pub(super) enum CallEnd {
 pub(super) struct CallOutcome {
     pub(super) end: CallEnd,
     pub(super) ended: CommandEnd,
+    /// The error that the process has reported in a message.
+    pub(super) reported: Option<TaskError>,
 }
 
-/// Runs one task.
+/// Runs one task in a process that reads a line and prints a line.
 pub(super) async fn call(
     ctx: &TaskContext,
     warm: &mut WarmProcess,
@@ -67,43 +77,13 @@ pub(super) async fn call(
     let whole = OutputSpill::default();
     let answered = CancellationToken::new();
     let done = CancellationToken::new();
-    // A process that was suspended does not stay, because it may have lost its connections.
-    let was_suspended = AtomicBool::new(false);
-    let suspendable = SuspendableCommand::new(process.processes(), granted_dirs.clone());
 
-    let control = async {
-        let _done = done.clone().drop_guard();
-        let mut written = 0;
-        let awaits_input = process.input_probe();
-        let (mut end, why) = tokio::select! {
-            biased;
-            _ = process.wait() => (CallEnd::Ended, CommandEndCause::Exited),
-            () = ctx.cancelled() => (CallEnd::Ended, CommandEndCause::Stopped),
-            why = suspendable.follow(ctx, || was_suspended.store(true, Ordering::Relaxed)) => (CallEnd::Ended, why),
-            () = ctx.suspension().sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
-                (CallEnd::Ended, CommandEndCause::TimedOut(timeout.unwrap_or_default()))
-            }
-            is_one_line = exchange(stdin, input, &mut written, &answered) => {
-                if is_one_line.map_err(not_prepared)? {
-                    let exit = ProcessExit { status: ExitStatus::default(), usage: ResourceUsage::default() };
-                    return Ok((was_suspended.load(Ordering::Relaxed).then_some(CallEnd::Ended), CommandEndCause::Exited, exit));
-                }
-                (CallEnd::NotOneLine, CommandEndCause::Stopped)
-            }
-            ended = watch(ctx, meter, awaits_input, &answered) => ended,
-        };
-
-        if matches!(why, CommandEndCause::Exited) {
-            if ioctl_fionread(&*stdin) == Ok(written) && !answered.is_cancelled() {
-                end = CallEnd::Unread;
-            }
-        } else if end == CallEnd::Ended && why.has_grace(ctx) {
-            process.stop(&process.processes(), vec![mark.clone()], ctx.stop_grace()).await;
-        }
-
-        process.kill_tree(vec![mark.clone()]).await;
-        Ok::<_, TaskError>((Some(end), why, process.wait().await.map_err(wait_failed)?))
+    let mut written = 0;
+    let exchanged = async {
+        let is_one_line = exchange(stdin, input, &mut written, &answered).await.map_err(not_prepared)?;
+        Ok(if is_one_line { CallEnd::Answered { is_one_line } } else { CallEnd::NotOneLine })
     };
+    let control = CallControl { process, meter, mark, granted_dirs, timeout, may_wait: &answered, done: &done };
 
     let mut lines = 0;
     let mut is_whole = false;
@@ -118,16 +98,173 @@ pub(super) async fn call(
     };
 
     let (controlled, (), ()) = tokio::join!(
-        control,
+        control.run(ctx, exchanged),
         collect(ctx, (OutputStream::Stdout, stdout), &whole.stdout, (&done, &done), count_lines),
         collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, (&done, &done), |_| {}),
     );
 
-    let (end, why, exit) = controlled?;
-    meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
-    ctx.add_usage(meter.report());
-    let end = end.unwrap_or(CallEnd::Answered { is_one_line: lines == 1 && is_whole });
-    Ok(CallOutcome { end, ended: CommandEnd { exit, why, whole, was_hit: false, killed_after: None } })
+    let (mut end, why, exit) = controlled?;
+    if let CallEnd::Answered { is_one_line } = &mut end {
+        *is_one_line = lines == 1 && is_whole;
+    } else if !answered.is_cancelled() && has_exited_unread(&why, stdin, written) {
+        end = CallEnd::Unread;
+    }
+    let ended = CommandEnd { exit, why, whole, was_hit: false, killed_after: None };
+    Ok(CallOutcome { end, ended, reported: None })
+}
+
+/// Runs one task in a process that speaks version 2 of the worker protocol.
+pub(super) async fn converse(
+    ctx: &TaskContext,
+    warm: &mut WarmProcess,
+    mut input: impl AsyncRead + Unpin,
+    timeout: Option<Duration>,
+    api: Arc<dyn SubtaskApi>,
+) -> Result<CallOutcome, TaskError> {
+    let mut payload = Vec::new();
+    input.read_to_end(&mut payload).await.map_err(not_prepared)?;
+    warm.describe(ctx).map_err(not_prepared)?;
+    let WarmProcess { process, stdin, stdout, stderr, meter, mark, granted_dirs, .. } = warm;
+    let whole = OutputSpill::default();
+    let done = CancellationToken::new();
+    // Such a process waits for input whenever it waits for a subtask.
+    let may_wait = CancellationToken::new();
+    may_wait.cancel();
+
+    // The dialogue goes on while the process is being stopped, so that its clean-up can still make requests.
+    let subtasks = AttemptSubtasks::new(ctx, api);
+    let dialogue = TaskDialogue::new(ctx, &subtasks, stdin);
+    let (tell_end, told_end) = oneshot::channel();
+    let talk = async {
+        let said = tokio::select! {
+            biased;
+            said = dialogue.run(payload, stdout) => said,
+            () = done.cancelled().then(|()| sleep(PIPE_GRACE)) => DialogueEnd::Closed,
+        };
+        match said {
+            DialogueEnd::Closed => {}
+            DialogueEnd::Broken(_) => _ = tell_end.send(CallEnd::NotOneLine),
+            _ => _ = tell_end.send(CallEnd::Answered { is_one_line: true }),
+        }
+        said
+    };
+    let exchanged = async {
+        let Ok(end) = told_end.await else { return std::future::pending().await };
+        Ok(end)
+    };
+    let control = CallControl { process, meter, mark, granted_dirs, timeout, may_wait: &may_wait, done: &done };
+
+    let (controlled, said, ()) = tokio::join!(
+        control.run(ctx, exchanged),
+        Box::pin(talk),
+        collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, (&done, &done), |_| {}),
+    );
+    let written = dialogue.written_bytes();
+    let is_clean = dialogue.is_clean();
+    drop(dialogue);
+
+    let (mut end, why, exit) = controlled?;
+    let is_closed = matches!(said, DialogueEnd::Closed);
+    let was_stopped = !matches!(why, CommandEndCause::Exited);
+    if is_closed || was_stopped {
+        subtasks.cancel_orphans();
+    }
+
+    if is_closed && has_exited_unread(&why, stdin, written) {
+        end = CallEnd::Unread;
+    } else if matches!(end, CallEnd::Answered { .. }) && !(is_clean && said.keeps_process()) {
+        end = CallEnd::Ended;
+    }
+    // The reason for a stop counts more than an error with which the handler has answered it.
+    let reported = if was_stopped && end != CallEnd::NotOneLine { None } else { apply(ctx, said) };
+    let ended = CommandEnd { exit, why, whole, was_hit: false, killed_after: None };
+    Ok(CallOutcome { end, ended, reported })
+}
+
+/// Makes a result the task's standard output, as if the process had printed it. Returns the error of any other end.
+fn apply(ctx: &TaskContext, said: DialogueEnd) -> Option<TaskError> {
+    match said {
+        DialogueEnd::Closed => None,
+        DialogueEnd::Result(json) => {
+            ctx.output(OutputStream::Stdout, json.get().as_bytes());
+            None
+        }
+        DialogueEnd::Error(failure) => Some(failure.into()),
+        DialogueEnd::Broken(error) => Some(error),
+        DialogueEnd::Rejected(error) => {
+            ctx.settings().reruns.note_unread_payload();
+            Some(error)
+        }
+        DialogueEnd::Unable(error) => {
+            ctx.set_device_fault(Some(DeviceFault::Unable));
+            Some(error)
+        }
+    }
+}
+
+fn has_exited_unread(why: &CommandEndCause, stdin: &ChildStdin, written: u64) -> bool {
+    matches!(why, CommandEndCause::Exited) && ioctl_fionread(stdin) == Ok(written)
+}
+
+/// Watches over a process during one task.
+struct CallControl<'a> {
+    process: &'a mut SandboxedProcess,
+    meter: &'a mut ProcessMeter,
+    mark: &'a str,
+    granted_dirs: &'a Arc<[PathBuf]>,
+    timeout: Option<Duration>,
+    /// Cancelled when a process that only waits for input no longer counts as stalled.
+    may_wait: &'a CancellationToken,
+    /// Cancelled when the task is over.
+    done: &'a CancellationToken,
+}
+
+impl CallControl<'_> {
+    /// Returns when the process has answered, as `exchanged` tells, or else when it has ended.
+    async fn run(
+        self,
+        ctx: &TaskContext,
+        exchanged: impl Future<Output = Result<CallEnd, TaskError>>,
+    ) -> Result<(CallEnd, CommandEndCause, ProcessExit), TaskError> {
+        let Self { process, meter, mark, granted_dirs, timeout, may_wait, done } = self;
+        let _done = done.clone().drop_guard();
+        // A process that was suspended does not stay, because it may have lost its connections.
+        let was_suspended = AtomicBool::new(false);
+        let suspendable = SuspendableCommand::new(process.processes(), Arc::clone(granted_dirs));
+        let awaits_input = process.input_probe();
+
+        let (mut end, why) = tokio::select! {
+            biased;
+            _ = process.wait() => (CallEnd::Ended, CommandEndCause::Exited),
+            () = ctx.cancelled() => (CallEnd::Ended, CommandEndCause::Stopped),
+            why = suspendable.follow(ctx, || was_suspended.store(true, Ordering::Relaxed)) => (CallEnd::Ended, why),
+            () = ctx.suspension().sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
+                (CallEnd::Ended, CommandEndCause::TimedOut(timeout.unwrap_or_default()))
+            }
+            end = exchanged => match end? {
+                end @ CallEnd::Answered { .. } => (end, CommandEndCause::Exited),
+                end => (end, CommandEndCause::Stopped),
+            },
+            ended = watch(ctx, meter, awaits_input, may_wait) => ended,
+        };
+
+        let exit = if matches!(end, CallEnd::Answered { .. }) {
+            if was_suspended.load(Ordering::Relaxed) {
+                end = CallEnd::Ended;
+            }
+            ProcessExit { status: ExitStatus::default(), usage: ResourceUsage::default() }
+        } else {
+            if end == CallEnd::Ended && !matches!(why, CommandEndCause::Exited) && why.has_grace(ctx) {
+                process.stop(&process.processes(), vec![mark.to_owned()], ctx.stop_grace()).await;
+            }
+            process.kill_tree(vec![mark.to_owned()]).await;
+            process.wait().await.map_err(wait_failed)?
+        };
+
+        meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
+        ctx.add_usage(meter.report());
+        Ok((end, why, exit))
+    }
 }
 
 /// Writes the task as one line, and waits until the process has answered and reads on. Returns `false` if the input is
