@@ -18,12 +18,14 @@ from ._errors import (
     CommandFailed,
     ConnectionLost,
     Error,
+    InvalidPayload,
     NoDevice,
     NoNode,
     RemoteError,
     RemoteTraceback,
     RequestRefused,
     StillRunning,
+    TaskCancelled,
     TaskFailed,
 )
 from ._fields import Requirements, RetryPolicy, RunOptions, SandboxOptions, TaskFields
@@ -33,6 +35,7 @@ from ._results import Batch, Completed, CompletedCommand, LogLine, Result, Submi
 if TYPE_CHECKING:
     from ._executor import Executor
     from ._handlers import Worker
+    from ._in_handler.channel import report_progress
     from ._reports import MissingModule, ProcessDied
     from .joblib import parallel_config as parallel_config
 
@@ -46,6 +49,7 @@ __all__ = [
     "ConnectionLost",
     "Error",
     "Executor",
+    "InvalidPayload",
     "LogLine",
     "MissingModule",
     "NoDevice",
@@ -61,11 +65,13 @@ __all__ = [
     "SandboxOptions",
     "StillRunning",
     "SubmittedBatch",
+    "TaskCancelled",
     "TaskFailed",
     "TaskFields",
     "TaskOutcome",
     "Worker",
     "program",
+    "report_progress",
 ]
 
 
@@ -82,6 +88,10 @@ if not TYPE_CHECKING:
             from ._handlers import Worker
 
             return Worker
+        if name == "report_progress":
+            from ._in_handler.channel import report_progress
+
+            return report_progress
         if name == "parallel_config":
             # Not in `__all__`, because it needs joblib.
             from .joblib import parallel_config

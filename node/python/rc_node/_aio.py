@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Callable, Literal, overload
+from typing import IO, TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _calls, _command, _compat, _inputs, _shell, _trace
+from . import _calls, _command, _compat, _dataclasses, _inputs, _shell, _task_map, _trace
 from ._calls import ApiCall, given, part, query
-from ._errors import RequestRefused, StillRunning
+from ._errors import RequestRefused, StillRunning, TaskFailed
 from ._fields import Argv, EventFilters, Files, Input, RunOptions, StoredTaskFields, TaskFields, TaskFilters, Unpack
 from ._files import whole_file
 from ._paths import AnyPath
@@ -21,6 +22,8 @@ from ._wire import NodeAddress, SyncTransport
 if TYPE_CHECKING:
     from ._client import Client
 
+T = TypeVar("T")
+
 # A request that submits a task waits only so long: if the connection is lost, nothing else could tell the task's id.
 _FIRST_WAIT_SECONDS = 1.0
 # A batch with more tasks is sent as JSON lines.
@@ -28,10 +31,25 @@ _JSON_TASKS_MAX = 10_000
 
 
 def _loop_transport(address: NodeAddress) -> SyncTransport:
+    if address.is_in_handler:
+        from ._in_handler.transport import AsyncHandlerTransport
+
+        return AsyncHandlerTransport(address)
+
     # Loading asyncio takes as long as all the rest, which old devices notice.
     from ._aio_wire import AsyncTransport
 
     return AsyncTransport(address)
+
+
+def _value_of(outcome: TaskOutcome, returns: Any) -> Any:
+    """The task's result, as an instance of ``returns`` if that is given."""
+    value = outcome.whole()
+    try:
+        return value if returns is None else _dataclasses.read_result(returns, value)
+    except _dataclasses.Mismatch as mismatch:
+        message = f"the result of task {outcome.task_id} has another type: {mismatch}"
+        raise TaskFailed(message, code="invalid_result", result=outcome) from None
 
 
 class AsyncClient:
@@ -106,18 +124,55 @@ class AsyncClient:
 
     async def submit_all(self, tasks: Iterable[Mapping[str, Any]]) -> list[str]:
         """Submits tasks, each a mapping with the fields of a task in JSON: all of them, or none."""
-        listed = await self._with_offer(list(tasks))
-        return [view["task_id"] for view in await self.request("POST", "/v1/tasks", listed)]
+        return await self._submit_all(list(tasks), None)
 
-    async def call(self, /, task_type: str, payload: Any = None, **fields: Unpack[TaskFields]) -> Any:
-        """Submits a task, waits for it and returns its result. Raises ``TaskFailed`` if it does not complete."""
+    async def _submit_all(self, tasks: list[Any], traceparent: object) -> list[str]:
+        call = _calls.post("/v1/tasks", await self._with_offer(tasks))
+        call = call._replace(headers=given(traceparent=_trace.context(traceparent)))
+        return [view["task_id"] for view in await self._wire.call(call)]
+
+    @overload
+    async def call(
+        self, /, task_type: str, payload: Any = None, *, returns: None = None, **fields: Unpack[TaskFields]
+    ) -> Any: ...
+
+    @overload
+    async def call(
+        self, /, task_type: str, payload: Any = None, *, returns: type[T], **fields: Unpack[TaskFields]
+    ) -> T: ...
+
+    async def call(
+        self, /, task_type: str, payload: Any = None, *, returns: Any = None, **fields: Unpack[TaskFields]
+    ) -> Any:
+        """Submits a task, waits for it and returns its result. Raises ``TaskFailed`` if it does not complete.
+
+        The payload may be a dataclass. ``returns`` is the type of the result, such as a dataclass or a list of them.
+        """
         [task] = await self._with_offer([_command.call(task_type, payload, fields)])
         result = TaskOutcome.read(await self._submit(task, _FIRST_WAIT_SECONDS))
-        return (result if result.ended else await self.wait(result.task_id)).whole()
+        return _value_of(result if result.ended else await self.wait(result.task_id), returns)
 
-    async def result(self, task_id: str, timeout: float | None = None) -> Any:
+    async def map(
+        self,
+        /,
+        task_type: str,
+        payloads: Iterable[Any],
+        *,
+        returns: Any = None,
+        return_exceptions: bool = False,
+        **fields: Unpack[TaskFields],
+    ) -> list[Any]:
+        """Runs a task for each payload, many at once, and returns their results in the order of the payloads.
+
+        The first failure in that order raises ``TaskFailed`` and cancels the remaining tasks. With
+        ``return_exceptions``, the exception takes the place of the result instead. ``returns`` is as for ``call``.
+        """
+        value_of = partial(_value_of, returns=returns)
+        return await _task_map.run(self, task_type, payloads, dict(fields), value_of, return_exceptions)
+
+    async def result(self, task_id: str, timeout: float | None = None, *, returns: Any = None) -> Any:
         """Waits for a task and returns its result. Raises ``TaskFailed``, or ``StillRunning`` after ``timeout``."""
-        return (await self.wait(task_id, timeout)).whole()
+        return _value_of(await self.wait(task_id, timeout), returns)
 
     async def wait(self, task_id: str, timeout: float | None = None) -> TaskOutcome:
         """Waits for a task and returns how it ended. Raises ``StillRunning`` after ``timeout`` seconds."""

@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import IO, Any, NamedTuple
 from urllib.parse import quote, urlencode
 
+from . import _dataclasses
 from ._errors import Error, RequestRefused
 from ._results import Json
 
@@ -55,6 +56,8 @@ def encode(value: Any) -> bytes:
 
 
 def _plain(value: Any) -> Any:
+    if _dataclasses.is_instance(value):
+        return _dataclasses.to_json(value)
     if isinstance(value, os.PathLike):
         return os.fspath(value)
     if isinstance(value, (set, frozenset)):

@@ -9,7 +9,7 @@ from typing import IO, TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
 from . import _calls
 from ._aio import AsyncClient
-from ._fields import Argv, RunOptions, Unpack
+from ._fields import Argv, RunOptions, TaskFields, Unpack
 from ._paths import AnyPath
 from ._results import CompletedCommand, TaskOutcome
 from ._wire import NodeAddress, SyncTransport, finish
@@ -55,12 +55,20 @@ def _iterating(
     return _described_as(method, iterating)
 
 
+def _blocking_transport(address: NodeAddress) -> SyncTransport:
+    if address.is_in_handler:
+        from ._in_handler.transport import HandlerTransport
+
+        return HandlerTransport(address)
+    return SyncTransport(address)
+
+
 class Client:
     """A client of the node on this device, or of the one at ``url``. May be used by several threads at once.
 
     Without ``url`` it uses the node's socket, which needs no token; if no node runs, it starts one for as long as this
     program needs it (not with ``start=False``). With ``url`` it uses HTTP and the given token; for an address of this
-    device it finds the token by itself.
+    device it finds the token by itself. In a worker's handler, it works on behalf of the handler's task.
 
     ``patience`` is how many seconds to wait for a node that goes away, for example to be updated.
     """
@@ -74,7 +82,7 @@ class Client:
         start: bool = True,
         patience: float = 15.0,
     ) -> None:
-        self._wire = SyncTransport(NodeAddress(url, token, data_dir, start, patience))
+        self._wire = _blocking_transport(NodeAddress(url, token, data_dir, start, patience))
         self._api = AsyncClient._over(self._wire)
 
     def __enter__(self) -> Client:
@@ -101,7 +109,7 @@ class Client:
     close = _blocking(AsyncClient.close)
     submit = _blocking(AsyncClient.submit)
     submit_all = _blocking(AsyncClient.submit_all)
-    call = _blocking(AsyncClient.call)
+    map = _blocking(AsyncClient.map)
     result = _blocking(AsyncClient.result)
     wait = _blocking(AsyncClient.wait)
     status = _blocking(AsyncClient.status)
@@ -115,6 +123,18 @@ class Client:
 
     if TYPE_CHECKING:
         # The type of `_blocking` keeps only the first overload.
+        @overload
+        def call(
+            self, /, task_type: str, payload: Any = None, *, returns: None = None, **fields: Unpack[TaskFields]
+        ) -> Any: ...
+
+        @overload
+        def call(
+            self, /, task_type: str, payload: Any = None, *, returns: type[T], **fields: Unpack[TaskFields]
+        ) -> T: ...
+
+        def call(self, /, task_type: str, payload: Any = None, **fields: Any) -> Any: ...
+
         @overload
         def run(
             self, /, argv: Argv, *, text: Literal[False] = False, **options: Unpack[RunOptions]
@@ -130,6 +150,7 @@ class Client:
 
         def run(self, /, argv: Argv, **options: Any) -> CompletedCommand[Any]: ...
     else:
+        call = _blocking(AsyncClient.call)
         run = _blocking(AsyncClient.run)
 
     submit_batch = _blocking(AsyncClient.submit_batch)

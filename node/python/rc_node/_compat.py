@@ -38,6 +38,18 @@ def for_first_release(task: Mapping[str, Any], refusal: RequestRefused) -> Json 
     return {name: value for name, value in task.items() if name != "keep_files"}
 
 
+def first_protocol_offer(offer: Json, refusal: RequestRefused) -> Json | None:
+    """A worker's offer without the fields of protocol 2, if a node up to 0.6.0 has refused it for them."""
+    later = ("protocol", "fingerprint")
+    if "unknown field" not in refusal.message:
+        return None
+
+    handlers = {}
+    for task_type, fields in offer["handlers"].items():
+        handlers[task_type] = {name: value for name, value in fields.items() if name not in later}
+    return {"handlers": handlers}
+
+
 def cannot_embed(message: str) -> bool:
     """Whether this is how the program of fd43b88 refuses to run a node for this package."""
     return "unrecognized subcommand" in message

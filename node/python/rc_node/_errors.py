@@ -60,7 +60,13 @@ class RequestRefused(Error):
 
 
 class TaskFailed(Error):
-    """A task ended without success. ``code`` is the error's class, ``result`` all that is known."""
+    """A task ended without success. ``code`` is the error's class, ``result`` all that is known.
+
+    If a worker's handler has raised an exception, ``traceback`` is the text of its traceback, which is also shown as
+    the cause of this exception.
+    """
+
+    traceback: str | None = None
 
     def __init__(self, message: str, *, code: str, result: TaskOutcome) -> None:
         hint = f"rc-node show {result.task_id}"
@@ -68,6 +74,10 @@ class TaskFailed(Error):
             hint += f"; for the files that it has left: rc-node workdir ls {result.task_id}"
         super().__init__(message, code=code, hint=hint)
         self.result = result
+
+        if isinstance(result.value, dict) and isinstance(text := result.value.get("traceback"), str):
+            self.traceback = text
+            self.__cause__ = RemoteTraceback(text)
 
 
 class CommandFailed(CalledProcessError, TaskFailed):
@@ -109,3 +119,11 @@ class RemoteTraceback(Exception):
 
 class RemoteError(Error):
     """A call failed on a device in a way that cannot be raised here as it was."""
+
+
+class InvalidPayload(ValueError):
+    """Raise this in a handler to reject its payload. Another version of the handler then gets the task."""
+
+
+class TaskCancelled(BaseException):
+    """Raised in a handler whose task is cancelled, times out or moves. The handler has two seconds to clean up."""

@@ -6,27 +6,30 @@ It runs the script again. When the script reaches ``Worker.serve``, the process 
 from __future__ import annotations
 
 import errno
-import inspect
 import json
 import os
 import runpy
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import IO, Any, Callable, NamedTuple, NoReturn
+from typing import IO, Any, NamedTuple, NoReturn
 
-from ._errors import NoNode
-
-Handler = Callable[[Any], Any]
+from ._dataclasses import Mismatch
+from ._errors import InvalidPayload
+from ._in_handler import channel
+from ._in_handler.runner import Handler, HandlerRunner
+from ._paths import HANDLER_VARIABLE
 
 #: Stands before the name of a module that was started with ``python -m``.
 MODULE_FLAG = "-m"
-#: Set for the children of a handler's process. Those of ``multiprocessing`` may import the script once more.
-CHILD_VARIABLE = "RC_HANDLER_CHILD"
+
+# The node keeps less than this, and takes no message above 16 MiB.
+_SUMMARY_CHARS_MAX = 10_000
+_TRACEBACK_CHARS_MAX = 100_000
 
 
 class TaskPipes(NamedTuple):
-    """The connection to the node: a line of JSON for each payload, and one for each result."""
+    """The connection to the node: lines of JSON in both directions."""
 
     task_type: str
     payloads: IO[bytes]
@@ -58,7 +61,10 @@ def main() -> None:
         os.dup2(nothing.fileno(), 0)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
-    os.environ[CHILD_VARIABLE] = "1"
+    os.environ[HANDLER_VARIABLE] = "1"
+    if sys.platform != "win32" and channel.PROTOCOL_VARIABLE in os.environ:
+        channel.current = channel.NodeChannel(pipes.payloads, pipes.results)
+        os.register_at_fork(after_in_child=_forget_channel)
 
     _link_into_home(setting["home_links"])
     # The sandbox has the directory only if it is among the worker's files.
@@ -76,8 +82,9 @@ def main() -> None:
             sys.argv = program
             runpy.run_path(program[0], run_name="__main__")
     except Exception as error:
-        _fail(error, "the worker script fails before serve() when the node runs it again in its sandbox: ")
-    sys.exit("the worker script has ended without calling serve()")
+        why = "the worker script fails before serve() when the node runs it again in its sandbox"
+        _refuse_all(f"{why}: {_summary(error)}", _print_traceback(error))
+    _refuse_all("the worker script has ended without calling serve()")
 
 
 def _link_into_home(links: Mapping[str, str]) -> None:
@@ -90,72 +97,116 @@ def _link_into_home(links: Mapping[str, str]) -> None:
             os.symlink(target, link)
 
 
+def _forget_channel() -> None:
+    channel.current = None
+
+
 def answer_tasks(pipes: TaskPipes, handlers: Mapping[str, Handler]) -> NoReturn:
-    """Ends the process after the last task, or after an exception: its last line becomes the task's error."""
+    """Ends the process after the last task."""
     handler = handlers.get(pipes.task_type)
     if handler is None:
-        sys.exit(f"the worker script no longer registers {pipes.task_type}; start the worker again")
+        _refuse_all(f"the worker script no longer registers {pipes.task_type}; start the worker again")
 
-    try:
-        with _Awaiter() as awaiter:
-            for line in pipes.payloads:
-                result = awaiter.value_of(handler(json.loads(line)))
-                sys.stderr.flush()
-                pipes.results.write(_encode(result) + b"\n")
-                pipes.results.flush()
-    except BaseException as error:
-        _fail(error)
+    runner = HandlerRunner(handler)
+    if channel.current is None:
+        _answer_lines(pipes, runner)
+    else:
+        _answer_messages(channel.current, runner)
 
     # The lines after `serve()` are the worker's, and must not run in each of its processes.
-    sys.stderr.flush()
-    os._exit(0)
+    _exit(0)
 
 
-class _Awaiter:
-    """Runs the coroutines of an ``async def`` handler, all on one event loop, so that they can share connections."""
-
-    def __init__(self) -> None:
-        self._loop: Any = None
-
-    def __enter__(self) -> _Awaiter:
-        return self
-
-    def __exit__(self, *error: object) -> None:
-        if self._loop is not None:
-            self._loop.close()
-
-    def value_of(self, result: Any) -> Any:
-        if not inspect.isawaitable(result):
-            return result
-        if self._loop is None:
-            import asyncio
-
-            self._loop = asyncio.new_event_loop()
-        return self._loop.run_until_complete(result)
+def _answer_messages(node: channel.NodeChannel, runner: HandlerRunner) -> None:
+    """Version 2 of the worker protocol, in which the process outlasts an exception."""
+    while (task := node.next_task()) is not None:
+        node.end_task(_ending_message(runner, task["payload"]))
 
 
-def _encode(result: Any) -> bytes:
+def _ending_message(runner: HandlerRunner, json_payload: Any) -> bytes:
     try:
-        return json.dumps(result, allow_nan=False).encode()
-    except (TypeError, ValueError) as error:
-        raise TypeError(f"the handler's result cannot be written as JSON: {error}") from None
+        try:
+            payload = runner.read_payload(json_payload)
+        except Mismatch as mismatch:
+            return _message("rejected", _printable(str(mismatch)))
+        return b'{"result":%b}' % runner.run(payload)
+    except BaseException as error:
+        failure = {
+            "class": "invalid_payload" if isinstance(error, InvalidPayload) else "task_error",
+            "message": _summary(error),
+            "traceback": _print_traceback(error),
+            "ends_process": isinstance(error, MemoryError) or not isinstance(error, Exception),
+        }
+        return _message("error", failure)
 
 
-def _fail(error: BaseException, context: str = "") -> NoReturn:
-    """Prints the traceback, and then one line that becomes the task's error."""
+def _answer_lines(pipes: TaskPipes, runner: HandlerRunner) -> None:
+    """Version 1, in which an exception ends the process, and its last line becomes the task's error."""
+    try:
+        for line in pipes.payloads:
+            result = runner.run(runner.read_payload(json.loads(line)))
+            sys.stderr.flush()
+            pipes.results.write(result + b"\n")
+            pipes.results.flush()
+    except (Mismatch, InvalidPayload) as error:
+        print("\n" + json.dumps({"invalid_payload": str(error)}), file=sys.stderr)
+        _exit(1)
+    except BaseException as error:
+        _print_traceback(error)
+        print(_summary(error), file=sys.stderr)
+        _exit(1)
+
+
+def _refuse_all(why: str, traceback: str | None = None) -> NoReturn:
+    """Ends a process that cannot run any task. No handler has begun, so another device may try."""
+    if channel.current is None:
+        print(why, file=sys.stderr)
+        _exit(1)
+    channel.current.end_task(_message("unable", {"message": why, "traceback": traceback}))
+    _exit(0)
+
+
+def _exit(code: int) -> NoReturn:
+    sys.stderr.flush()
+    os._exit(code)
+
+
+def _message(kind: str, content: Any) -> bytes:
+    return json.dumps({kind: content}).encode()
+
+
+def _printable(text: str) -> str:
+    """JSON cannot hold the surrogates that stand for the bytes of a file name."""
+    return text.encode(errors="backslashreplace").decode()
+
+
+def _print_traceback(error: BaseException) -> str:
+    """Writes the traceback into the task's log, and returns it. It begins below the frames of this package."""
     import traceback
 
-    traceback.print_exception(type(error), error, error.__traceback__)
-    text = " ".join(str(error).split())
+    first = error.__traceback__
+    while first and first.tb_next and first.tb_frame.f_globals.get("__name__") in (__name__, HandlerRunner.__module__):
+        first = first.tb_next
+
+    text = _printable("".join(traceback.format_exception(type(error), error, first)))
+    print(text, end="", file=sys.stderr)
+    return text[-_TRACEBACK_CHARS_MAX:]
+
+
+def _summary(error: BaseException) -> str:
+    """The exception in one line, with advice."""
+    import traceback
+
+    text = " ".join(str(error)[:_SUMMARY_CHARS_MAX].split())
+    if isinstance(error, InvalidPayload):
+        return _printable(text)
+
     advice = _advice(error, [frame for frame, _ in traceback.walk_tb(error.__traceback__)][-1].f_code.co_filename)
-    print(f"{context}{type(error).__name__}: {text}" + (f" ({advice})" if advice else ""), file=sys.stderr, flush=True)
-    os._exit(1)
+    return _printable(f"{type(error).__name__}: {text}" + (f" ({advice})" if advice else ""))
 
 
 def _advice(error: BaseException, raising_file: str) -> str:
     """The way around a limit of the sandbox that may have caused the exception."""
-    if isinstance(error, NoNode):
-        return "a handler cannot reach the node"
     if isinstance(error, KeyError) and raising_file == os.getenv.__code__.co_filename:
         return "a handler gets only the variables in Worker(env=...)"
     if isinstance(error, FileNotFoundError):

@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 import atexit
+import hashlib
 import inspect
 import os
 import signal
+import site
 import sys
+import sysconfig
 import threading
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Callable, NamedTuple, TypeVar, overload
 
-from . import _calls, _handler_process
+from . import _calls, _compat, _handler_process
 from ._client import Client
 from ._command import listed
 from ._errors import Error, RequestRefused
 from ._files import log
-from ._handler_process import Handler
 from ._held_request import HeldRequest
-from ._paths import AnyPath
+from ._in_handler.runner import Handler
+from ._paths import HANDLER_VARIABLE, AnyPath
 
 H = TypeVar("H", bound=Handler)
 
@@ -48,6 +51,8 @@ class Worker:
     The node on this device runs the handlers in its sandbox, in warm processes that each run the script up to
     ``serve()``. They can read Python's packages, the script's directory and ``files``. They can change the
     paths in ``writable``, and get the variables in ``env``. An idle process stays for the time ``warm``.
+
+    ``fingerprint`` names the version of the handlers. The default is a hash of the script and of its own modules.
     """
 
     def __init__(
@@ -58,12 +63,14 @@ class Worker:
         writable: Iterable[AnyPath] = (),
         env: Mapping[str, str] | None = None,
         warm: str = "10m",
+        fingerprint: str | None = None,
     ) -> None:
         self._client = client
         self._files = _absolute_paths(files)
         self._writable = _absolute_paths(writable)
         self._env = dict(env or {})
         self._warm = warm
+        self._fingerprint = fingerprint
         self._registrations: dict[str, _Registration] = {}
         self._stopped = threading.Event()
         atexit.register(self._warn_if_unserved)
@@ -79,14 +86,16 @@ class Worker:
     def task(self, name: Any = None, /, *, timeout: float | None = None, memory_bytes: int | None = None) -> Any:
         """A decorator that registers a function, by default under its own name.
 
-        The function takes the payload and returns the result, both as JSON values. It may be ``async``. ``timeout``
-        limits each task in seconds, and ``memory_bytes`` its process.
+        The function takes the payload and returns the result, as JSON values or dataclasses. It may be ``async``.
+        ``timeout`` limits each task in seconds, and ``memory_bytes`` its process.
         """
         if callable(name):
             return self.task(timeout=timeout, memory_bytes=memory_bytes)(name)
 
         def register(handler: H) -> H:
             task_type = name or handler.__name__
+            if task_type in self._registrations:
+                raise ValueError(f'{task_type} has a handler already; give this one another name with task("NAME")')
             _check_signature(task_type, handler)
             self._registrations[task_type] = _Registration(handler, timeout, memory_bytes)
             return handler
@@ -100,7 +109,7 @@ class Worker:
             handlers = {name: registration.handler for name, registration in self._registrations.items()}
             _handler_process.answer_tasks(_handler_process.pipes, handlers)
 
-        if _handler_process.CHILD_VARIABLE in os.environ:
+        if HANDLER_VARIABLE in os.environ:
             return
 
         offer = self._offer()
@@ -136,6 +145,7 @@ class Worker:
         program = _own_program()
         software = [str(path) for path in _outermost([*_python_files(), *self._files])]
         search_path = [*filter(None, [self._env.get("PYTHONPATH")]), *map(os.path.abspath, sys.path)]
+        fingerprint = _hash_of_own_code() if self._fingerprint is None else self._fingerprint
 
         handlers = {}
         for name, registration in self._registrations.items():
@@ -147,6 +157,8 @@ class Worker:
                 "env": {**self._env, "PYTHONPATH": os.pathsep.join(search_path)},
                 "run_ms_max": None if registration.timeout is None else round(1000 * registration.timeout),
                 "memory_bytes_max": registration.memory_bytes,
+                "protocol": 2,
+                "fingerprint": fingerprint,
             }
         return {"handlers": handlers}
 
@@ -166,8 +178,12 @@ def _check_signature(task_type: str, handler: Handler) -> None:
 
 
 def _hold(client: Client, offer: dict[str, Any]) -> HeldRequest:
+    def for_older_node(refusal: RequestRefused) -> _calls.ApiCall | None:
+        older = _compat.first_protocol_offer(offer, refusal)
+        return None if older is None else _calls.post("/v1/handlers", older)
+
     try:
-        return HeldRequest(client, _calls.post("/v1/handlers", offer))
+        return HeldRequest(client, _calls.post("/v1/handlers", offer), for_older_node)
     except RequestRefused as refusal:
         if refusal.code != "no_such_path":
             raise
@@ -186,6 +202,30 @@ def _own_program() -> list[str]:
         hint = "save the handlers and the call of serve() in a file, and run that"
         raise Error("a worker must be a script, because the node runs it again", code="no_script", hint=hint)
     return [os.path.abspath(script), *sys.argv[1:]]
+
+
+def _hash_of_own_code() -> str:
+    """Covers the script and the modules that it has imported, wherever they lie, except for installed packages. Those
+    differ between devices even if the handlers are the same."""
+    installed = [
+        *map(sysconfig.get_path, ["stdlib", "platstdlib"]),
+        *site.getsitepackages(),
+        site.getusersitepackages(),
+    ]
+    foreign = [Path(path).resolve() for path in [*installed, os.path.dirname(__file__)]]
+    script = Path(sys.modules["__main__"].__file__ or "").resolve()
+
+    sources = {script}
+    for module in list(sys.modules.values()):
+        # Not `getattr`, which makes some modules import more.
+        file = getattr(module, "__dict__", {}).get("__file__")
+        if isinstance(file, str) and file.endswith(".py") and Path(file).stem != "sitecustomize":
+            path = Path(file).resolve()
+            if path.is_file() and not any(map(path.is_relative_to, foreign)):
+                sources.add(path)
+
+    hashes = sorted(hashlib.sha256(path.read_bytes()).digest() for path in sources)
+    return hashlib.sha256(b"".join(hashes)).hexdigest()[:12]
 
 
 def _python_files() -> list[Path]:

@@ -20,6 +20,9 @@ AnyPath = Union[str, "os.PathLike[str]"]
 _SOCKET_PATH_BYTES_MAX = 100
 PROGRAM_VARIABLE = "RC_NODE_PROGRAM"
 
+#: Set in a handler's process and in its children. Those of ``multiprocessing`` may import the worker script once more.
+HANDLER_VARIABLE = "RC_HANDLER_CHILD"
+
 
 def _directory(name: str) -> Path | None:
     path = os.environ.get(name, "")
@@ -116,3 +119,8 @@ def program() -> str:
     raise NoNode(
         "no node runs here, and the program `rc-node` is not installed", hint=f"install it, or set {PROGRAM_VARIABLE}"
     )
+
+
+def is_in_handler() -> bool:
+    """Whether this process runs a worker's handler, and has not been told where a node is."""
+    return HANDLER_VARIABLE in os.environ and "RC_NODE_DATA_DIR" not in os.environ

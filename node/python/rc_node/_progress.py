@@ -1,4 +1,5 @@
-"""Shows how far the software is that a task waits for: as one changing line on a terminal, elsewhere in the log."""
+"""Says what a task waits for: the progress of its software, as one changing line on a terminal and elsewhere in the
+log, or a worker that nobody runs."""
 
 from __future__ import annotations
 
@@ -26,6 +27,13 @@ _CLEAR_LINE = "\r\x1b[2K"
 
 # Many tasks wait for the same software, and only one of them reports.
 _turn = threading.Lock()
+
+# Only a few of many waits ask regularly whether their task has a worker.
+_worker_watchers = threading.Semaphore(4)
+_WORKER_LOOK_SECONDS = 3.0
+# A warning is not repeated within this time, however many tasks it concerns.
+_WARNING_PAUSE_SECONDS = 60.0
+_warned_at: dict[str, float] = {}
 
 
 def _size(count: float) -> str:
@@ -114,7 +122,7 @@ class SoftwareProgress:
 
 
 async def wait_with_progress(api: AsyncClient, task_id: str, timeout: float | None) -> TaskOutcome:
-    """Waits for a task. On a terminal, shows the download of its software."""
+    """Waits for a task. Warns if it has no worker. On a terminal, shows the download of its software."""
     began = time.monotonic()
     with closing(SoftwareProgress()) as progress:
         is_shown = _terminal_columns() is not None and progress.take_turn()
@@ -129,4 +137,32 @@ async def wait_with_progress(api: AsyncClient, task_id: str, timeout: float | No
             if is_shown:
                 await progress.update(api, cause["device"])
 
-    return await api._wire.wait(task_id, None if timeout is None else max(0.0, began + timeout - time.monotonic()))
+    end = None if timeout is None else began + timeout
+    if _worker_watchers.acquire(blocking=False):
+        try:
+            while end is None or time.monotonic() + _WORKER_LOOK_SECONDS < end:
+                status = await api._wire.wait(task_id, _WORKER_LOOK_SECONDS)
+                if status.ended:
+                    return status
+                task_id = status.task_id
+                _warn_of_missing_worker(status)
+        finally:
+            _worker_watchers.release()
+
+    return await api._wire.wait(task_id, None if end is None else max(0.0, end - time.monotonic()))
+
+
+def _warn_of_missing_worker(status: TaskOutcome) -> None:
+    cause = status.raw.get("cause") or {}
+    unknown = [unmet["task_type"] for unmet in cause.get("unmet", []) if unmet.get("code") == "type_unknown"]
+    if cause.get("code") == "worker_stopped":
+        why = status.why_waiting
+    elif unknown:
+        why = f"no suitable device offers {unknown[0]}; to start a worker, run the script that offers this type"
+    else:
+        return
+
+    now = time.monotonic()
+    if why not in _warned_at or now - _warned_at[why] > _WARNING_PAUSE_SECONDS:
+        _warned_at[why] = now
+        log.warning("task %s waits: %s", status.task_id, why)

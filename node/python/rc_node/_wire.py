@@ -60,6 +60,10 @@ class NodeAddress:
         self.patience = patience
         self._answered = False
         self._open = False
+        #: The client belongs to a worker's handler, and reaches the node through the pipes of its process.
+        self.is_in_handler = url is None and data_dir is None and _paths.is_in_handler()
+        if self.is_in_handler:
+            return
         if url is None:
             self.data = _paths.data_dir(data_dir)
             _embedded.enter(self.data)

@@ -47,6 +47,8 @@ LINES = [
     "assert_type(client.run('true', text~=True).check().stdout, str)",
     "assert_type((await aio.run('true', text~=True)).stderr, str)",
     "client.run('true', text~=flag)",
+    "assert_type(client.call('echo', returns~=rc_node.LogLine), rc_node.LogLine)",
+    "client.map('echo', [1], priority~='high')",
 ]
 
 

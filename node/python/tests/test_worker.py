@@ -73,11 +73,16 @@ def until(condition):
         time.sleep(0.05)
 
 
-class Workers(unittest.TestCase):
+class WorkerCase(unittest.TestCase):
+    """Two nodes, and a folder with a worker script."""
+
+    script = SCRIPT
+    node_options = ()
+
     @classmethod
     def setUpClass(cls):
         # These nodes do not allow commands.
-        nodes = cluster(2)
+        nodes = cluster(2, *cls.node_options)
         cls.stock, cls.host = nodes.__enter__()
         cls.addClassCleanup(nodes.__exit__, None, None, None)
         cls.client = cls.stock.client()
@@ -92,7 +97,7 @@ class Workers(unittest.TestCase):
 
         self.folder = self.top / "my app"
         self.folder.mkdir()
-        (self.folder / "worker.py").write_text(SCRIPT)
+        (self.folder / "worker.py").write_text(self.script)
         self.write_neighbour()
         (self.folder / "notes.txt").write_text("beside the script")
 
@@ -138,6 +143,8 @@ class Workers(unittest.TestCase):
             self.client.call(task_type, payload, retry={"max_retries": 0})
         return failed.exception
 
+
+class Workers(WorkerCase):
     def test_another_device_submits_to_a_warm_process_of_the_script(self):
         with self.worker("worker.py", "an argument") as process:
             first = self.client.wait(self.client.submit("describe", {"big": 2**64 - 1, "text": "ü\n"}))
@@ -249,6 +256,7 @@ class Workers(unittest.TestCase):
             ("worker.task(lambda payload: 1)", "`handlers.<lambda>` is not a valid name"),
             ("worker.task('add')(lambda x, y: x + y)", "must be a function with one argument"),
             ("worker.task('a', timeout=0)(len)", "must be above 0"),
+            ("worker.task('a')(len); worker.task('a')(abs)", "ValueError: a has a handler already"),
         ]:
             (self.folder / "wrong.py").write_text(f"import rc_node\nworker = rc_node.Worker()\n{lines}\nworker.serve()")
             self.assertIn(expected, self.refusal("wrong.py"))

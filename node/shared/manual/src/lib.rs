@@ -179,6 +179,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "temporal": "the activities of a workflow"
         "assistants": "let an assistant run commands on the devices"
         "task-types": "in Python, in any language, as a WebAssembly module"
+        "worker-protocol": "write a worker library for another language"
         "retire-cluster": "old calls, commands and fields, and what replaces them"
     }
     "Reference: concepts" in "reference/concepts" {
