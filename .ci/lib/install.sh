@@ -59,7 +59,7 @@ install_tools() {
         # `install.sh` works with these, too.
         busybox wget curl openssl faketime ninja:ninja-build cmake go:golang-go
         # An example takes readings from a broker and stores them.
-        mosquitto mosquitto_pub:mosquitto-clients sqlite3
+        mosquitto mosquitto_pub:mosquitto-clients sqlite3 wakeonlan
         # Databases in volumes.
         redis-server '/usr/lib/postgresql/*/bin/postgres:postgresql'
         # The tests of environments compare layers, build packages and watch syncs.

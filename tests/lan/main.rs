@@ -23,3 +23,4 @@ mod soak;
 mod software;
 mod testbed;
 mod volumes;
+mod wake;
