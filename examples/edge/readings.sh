@@ -2,11 +2,12 @@
 # Writes the temperatures of an MQTT topic to an SQLite database, in degrees Celsius and Fahrenheit. All of it runs on
 # your own devices, without the Internet.
 #
-#   apt install mosquitto mosquitto-clients sqlite3
+#   apt install mosquitto mosquitto-clients jq sqlite3
 #   examples/edge/readings.sh readings.db 'home/+/temperature'
 #
-# A reading is a number with up to two digits before the point; anything else is left out. Each one is a task that runs a
-# WebAssembly module on the best device. The broker keeps readings that come while this script does not run.
+# A reading is JSON, such as {"temperature": 31.5}. rule.jq lets it pass if the average of its topic over the last minute is
+# above 30 degrees. A plain number always passes, and anything else is left out. Each reading that passes is a task that runs
+# a WebAssembly module on the best device. The broker keeps readings that come while this script does not run.
 set -eu
 db=$1 topic=$2 host=${3:-localhost} port=${4:-1883}
 
@@ -21,11 +22,9 @@ trap 'rm -f "$module"' EXIT
 echo AGFzbQEAAAABBgFgAXwBfAMCAQAHDgEKZmFocmVuaGVpdAAAChoBGAAgAETNzMzMzMz8P6JEAAAAAAAAQECgCw== | base64 -d >"$module"
 rc-node task register fahrenheit "$module" --function fahrenheit --params celsius
 
-mosquitto_sub -h "$host" -p "$port" -q 1 -c -i "rc-node-$(basename "$db")" -t "$topic" -F '%p %t' |
-    grep --line-buffered -E '^-?[0-9]{1,2}([.][0-9]+)? ' |
+mosquitto_sub -h "$host" -p "$port" -q 1 -c -i "rc-node-$(basename "$db")" -t "$topic" -F %j |
+    jq --null-input --raw-input --raw-output --unbuffered --from-file "$(dirname "$0")/rule.jq" |
     while read -r celsius from; do
-        # JSON has no numbers such as 05.5.
-        celsius=$(echo "$celsius" | sed -E 's/^(-?)0([0-9])/\1\2/')
         # {"return_value":70.7}
         result=$(rc-node submit fahrenheit -p "celsius=$celsius" --wait </dev/null)
         result=${result##*:}

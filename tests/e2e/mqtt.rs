@@ -34,11 +34,11 @@ fn sh(line: &str) -> Result<String, String> {
 }
 
 #[test]
-#[ignore = "needs mosquitto, mosquitto_pub and sqlite3"]
+#[ignore = "needs mosquitto, mosquitto_pub, jq and sqlite3"]
 fn readings_of_a_broker_become_rows_of_a_database() {
     let path = "PATH=$PATH:/usr/sbin:/usr/local/sbin";
     let has_broker = rc_rig::succeeds(&format!("{path}; command -v mosquitto"));
-    rc_rig::needs!(Found("mosquitto", has_broker), Program("mosquitto_pub"), Program("sqlite3"));
+    rc_rig::needs!(Found("mosquitto", has_broker), Program("mosquitto_pub"), Program("jq"), Program("sqlite3"));
     let dir = tempfile::tempdir().expect("a temporary directory");
     let port = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port();
     let conf = dir.path().join("mosquitto.conf");
@@ -84,4 +84,18 @@ fn readings_of_a_broker_become_rows_of_a_database() {
     });
     let rows = rows().expect("a database");
     assert!(rows.starts_with("home/a/temperature|20.0|68.0") && !rows.contains("home/b"), "{rows}");
+
+    // The spike is averaged away, and the cold readings have left the window when the last two arrive.
+    for (celsius, time) in [(10, 0), (45, 10), (20, 20), (35, 100), (40, 110)] {
+        publish("home/oven/temperature", &format!(r#"{{"temperature": {celsius}, "time": {time}}}"#));
+        publish("home/oven/temperature", r#"{"temperature": "99); DROP TABLE readings"}"#);
+    }
+    let oven = || {
+        sh(&format!("sqlite3 '{}' \"SELECT fahrenheit FROM readings WHERE topic LIKE '%oven%'\"", database.display()))
+    };
+    let (passed, _) = until("the last one is there", PATIENCE, || match oven()? {
+        passed if passed.ends_with("104.0") => Ok(passed),
+        passed => Err(passed),
+    });
+    assert_eq!(passed, "95.0\n104.0");
 }
