@@ -1,7 +1,9 @@
 """The examples for RabbitMQ and Kafka with real brokers on loopback. `.ci/run integrations` installs and runs them."""
 
+import json
 import signal
 import socket
+import sys
 import time
 import unittest
 
@@ -135,6 +137,30 @@ class RabbitMq(ConsumerCase):
 
         wait_until(self, self.node.process, is_drained)
         self.assert_one_task_for_each_message(sent)
+
+    def test_a_message_with_a_type_is_one_task_for_each_id(self):
+        needs("pika", "rabbitmq-server")
+        import pika
+
+        url = self.start_broker()
+        connection = pika.BlockingConnection(pika.URLParameters(f"{url}?heartbeat=0"))
+        self.addCleanup(connection.close)
+        channel = connection.channel()
+        channel.queue_declare("events", durable=True)
+
+        def echo(id, text):
+            return json.dumps({"id": id, "type": "echo", "data": {"message": text}})
+
+        invalid = ["not JSON", "[]", '{"type": "echo"}', '{"id": 3, "type": "sleep", "data": {"duration": "x"}}']
+        for body in [echo(1, "one"), echo(1, "one"), echo(1, "other"), *invalid, echo("ü" * 999, "two")]:
+            channel.basic_publish("", "events", body)
+
+        variables = {"PYTHONPATH": str(SOURCES), "RC_NODE_DATA_DIR": str(self.node.data)}
+        consumer = self.start(sys.executable, EXAMPLE, url, "events", **variables)
+        wait_until(self, consumer, lambda: len(self.client.tasks()) >= 2)
+        results = [self.client.result(task["task_id"], PATIENCE) for task in self.client.tasks()]
+        self.assertCountEqual(results, [{"echo": {"message": text}} for text in ("one", "two")])
+        self.assertEqual(channel.queue_declare("events.rejected", passive=True).method.message_count, 5)
 
 
 if __name__ == "__main__":
