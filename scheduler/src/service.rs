@@ -1,14 +1,19 @@
 //! Services: commands that the cluster keeps running (rule 33). A replica is a task with the permission
 //! [`SERVE_PERMISSION`] whose idempotency key is a [`ReplicaId`]. Knows nothing of ports and connections.
 
+mod forecast;
 mod keeper;
+mod moves;
 mod scaling;
 mod stage;
 
+pub use forecast::DemandForecast;
 pub use keeper::{
     KeeperStep, ReplicaState, StoredService, is_on_standby, keeper_steps, keeper_turn, lacking_devices,
     may_be_well_elsewhere,
 };
+pub(crate) use moves::listed_moves;
+pub use moves::{MOVE_NOTE_PREFIX, MOVING_CAPABILITY, MoveCause, ReplicaMove, speed_class, wanted_move};
 pub use scaling::{LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, ReplicaLoad, ReplicaRange, SCALING_CAPABILITY, can_scale};
 pub use stage::{ReplicaStage, TRIAL_MS};
 

@@ -1,6 +1,7 @@
 //! Services: replicas that stay, move and are replaced, as seen through a forwarded port.
 
 mod beside;
+mod better_devices;
 pub(crate) mod connect;
 mod failures;
 pub(crate) mod kept_folders;

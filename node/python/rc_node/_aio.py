@@ -402,6 +402,8 @@ class AsyncClient:
         failover: float | str | None = None,
         publish_port: int | None = None,
         replicas_max: int | None = None,
+        move_after: float | str | None = None,
+        scale_ahead: bool | None = None,
         **fields: Unpack[StoredTaskFields],
     ) -> Json:
         """Keeps a command running: a line for the shell, a list of words, or the payload of a ``command`` task.
@@ -413,7 +415,7 @@ class AsyncClient:
         task = _calls.task("command", {**payload, **given(volume=volume, failover=failover)}, **fields)
         terms = given(port=port, replicas=replicas, ready=ready, idle=idle, start_timeout=start_timeout)
         terms.update(given(stop_timeout=stop_timeout, publish=publish, publish_port=publish_port))
-        terms.update(given(replicas_max=replicas_max))
+        terms.update(given(replicas_max=replicas_max, move_after=move_after, scale_ahead=scale_ahead))
         return await self._post("/v1/services", {"name": name, "task": task, **terms})
 
     async def services(self) -> list[Json]:

@@ -5,7 +5,7 @@ use crate::core::Scheduler;
 use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX, GOSSIP_MIN};
 use crate::effect::{Effect, SchedulerEvent};
 use crate::id::DeviceId;
-use crate::service::listed_replicas;
+use crate::service::{listed_moves, listed_replicas};
 use crate::session::{PeerSession, PeerSessions};
 use crate::suspension::{RESTING_NOTE, listed_attempts};
 use crate::timers::TimerKind;
@@ -52,6 +52,7 @@ impl Scheduler {
             let blocked = was.blocked != is.blocked;
             let unplugged = was.mains && !is.mains;
             let has_other_replicas = !listed_replicas(&was).eq(listed_replicas(is));
+            let has_other_moves = !listed_moves(&was).eq(listed_moves(is));
             let has_other_volumes = !listed_volumes(&was).eq(listed_volumes(is));
             let was_resting = was.notes.contains_key(RESTING_NOTE);
             let is_resting = is.notes.contains_key(RESTING_NOTE);
@@ -64,8 +65,8 @@ impl Scheduler {
             if has_other_volumes {
                 self.stop_without_volume();
             }
-            if has_other_replicas || has_other_volumes {
-                // Connections wait for this news, and gossip may take a second.
+            if has_other_replicas || has_other_volumes || has_other_moves {
+                // Connections and keepers wait for this news, and gossip may take a second.
                 self.send_record_to_all();
             }
             if blocked {

@@ -1,6 +1,7 @@
 //! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
 //! Reads only the records on this device, and changes nothing.
 
+use super::moves::{MOVE_NOTE_PREFIX, MOVING_CAPABILITY, ReplicaMove, speed_class, total_score};
 use super::scaling::{self, ReplicaRange};
 use super::stage::is_ready_note;
 use super::{
@@ -46,6 +47,8 @@ pub enum KeeperStep {
     Grow(TaskId, u32),
     /// After so many milliseconds, its holder gives a replica no further connections, and cancels it when it has none.
     Shrink(TaskId, u64),
+    /// After so many milliseconds, its holder announces that a replica moves, for as long as it wants this step.
+    Move(TaskId, u64, ReplicaMove),
 }
 
 impl KeeperStep {
@@ -58,6 +61,7 @@ impl KeeperStep {
             Self::CancelOrphan(_) => turns_ms + 2 * TURN_MS,
             Self::Grow(..) => turns_ms + scaling::BUSY_MS,
             Self::Shrink(_, quiet_ms) => quiet_ms,
+            Self::Move(_, delay_ms, _) => delay_ms,
         }
     }
 }
@@ -84,6 +88,8 @@ pub struct ReplicaState<'a> {
     is_own_failure: bool,
     /// It has lost a device, on which it may have been ready.
     has_moved: bool,
+    /// The move that its holder has announced.
+    pub(super) moving: Option<ReplicaMove>,
     pub(super) spec: &'a TaskSpec,
 }
 
@@ -112,7 +118,9 @@ impl<'a> ReplicaState<'a> {
         let has_moved = state.lease.is_some_and(|lease| lease.losses > 0 || is_unheld);
         let failure = failure.and_then(|(_, end)| Some(end.error.as_ref()?.1.as_str()));
         let is_ending = state.cancel_asked || state.settled.is_some();
-        Some(Self { task, id, holder, is_ready, stage, is_ending, failure, is_own_failure, has_moved, spec })
+        let move_note = holder.and_then(|at| at.capacity.notes.get(&alloc::format!("{MOVE_NOTE_PREFIX}{id}")));
+        let moving = move_note.and_then(|note| ReplicaMove::parse(note));
+        Some(Self { task, id, holder, is_ready, stage, is_ending, failure, is_own_failure, has_moved, moving, spec })
     }
 
     /// A replica with a volume follows that instead (rule 35c).
@@ -145,6 +153,37 @@ pub(super) fn keepers(view: SchedulerView<'_>) -> impl Iterator<Item = DeviceId>
     let knows = |record: &&DeviceRecord| record.capacity.permissions.contains(SERVICES_CAPABILITY);
     let stores = move |device: &DeviceId| view.members().replica_hosts().any(|host| host == *device);
     online(view).filter(knows).map(|record| record.device).filter(stores)
+}
+
+/// Whether all online devices that keep services list this capability.
+pub(super) fn all_keepers_have(view: SchedulerView<'_>, capability: &str) -> bool {
+    let mut older = online(view).filter(|record| !record.capacity.permissions.contains(capability));
+    older.all(|record| keepers(view).all(|keeper| keeper != record.device))
+}
+
+/// Sorts the replicas of the newest revision so that the last one is the first to go (rule 33d). The replicas come sorted by
+/// readiness and number, which is the order that keepers before 0.7.0 use.
+fn sort_by_device(view: SchedulerView<'_>, replicas: &mut [&ReplicaState<'_>], has_surplus: bool) {
+    if !all_keepers_have(view, MOVING_CAPABILITY) {
+        return;
+    }
+
+    replicas.sort_by_key(|it| {
+        let works = it.is_ready && it.stage != ReplicaStage::Died;
+        // The speed comes first, because a fast device gets most connections, and they lower its score.
+        let speed = it.holder.map(|at| speed_class(view, at.device));
+        // The score changes all the time, so it is of no use to a step that has to be wanted for minutes.
+        let score = if has_surplus { it.holder.map(|at| total_score(view, it.spec, at)) } else { None };
+        Reverse((works, it.is_ready, speed, score))
+    });
+}
+
+/// The step that ends a replica which another one replaces. Only the holder ends a moving replica, after its last connection.
+fn retirement(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<KeeperStep> {
+    if replica.moving.is_none() {
+        return Some(KeeperStep::Cancel(replica.task));
+    }
+    replica.holder.is_some_and(|at| at.device == view.me()).then_some(KeeperStep::Shrink(replica.task, 0))
 }
 
 /// The number of devices that act on services before this one.
@@ -197,7 +236,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     let Some((newest, older)) = versions.split_last() else { return steps };
     let is_new = |it: &ReplicaState<'_>| it.id.revision == newest.revision;
     let (mut staying, mut leaving): (Vec<&ReplicaState<'_>>, Vec<_>) =
-        known.into_iter().partition(|it| is_new(it) && !it.is_draining());
+        known.into_iter().partition(|it| is_new(it) && !it.is_draining() && it.moving.is_none());
     for replicas in [&mut staying, &mut leaving] {
         replicas.sort_by_key(|it| (Reverse((it.is_ready, !it.is_draining())), it.holder.is_none(), it.id.number));
     }
@@ -207,7 +246,10 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
         leaving.sort_by_key(|it| Reverse((it.is_ready, it.id.number)));
     }
     let earlier = leaving.iter().filter(|it| !is_new(it)).map(|it| it.id.number as usize + 1);
-    let count = earlier.fold(staying.len(), usize::max).min(max).max(min);
+    let before_moves = leaving.iter().filter_map(|it| Some(it.moving?.count));
+    let count = earlier.chain(before_moves).fold(staying.len(), usize::max).min(max).max(min);
+    let has_surplus = staying.len() > count;
+    sort_by_device(view, &mut staying, has_surplus);
 
     let has_died = |it: &ReplicaState<'_>| it.stage == ReplicaStage::Died;
     let ready = staying.iter().filter(|it| it.is_ready && !has_died(it)).count();
@@ -233,7 +275,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
         free.clone().take(wanted.saturating_sub(staying.len())).map(|number| KeeperStep::Start(newest.task, number)),
     );
     let surplus = staying.iter().skip(count).chain(leaving.iter().skip(count.saturating_sub(ready)));
-    steps.extend(surplus.map(|it| KeeperStep::Cancel(it.task)));
+    steps.extend(surplus.filter_map(|it| retirement(view, it)));
 
     // A device lists a replica for a moment after its end, and then only seems to lack room.
     let has_ended = |id: ReplicaId<'_>| {
@@ -248,6 +290,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     let is_blocked = |it: &&ReplicaState<'_>| it.failure.is_none() && it.holder.is_none_or(|at| it.is_kept_from(at));
     if let Some(next) = waiting.first()
         && is_calm
+        && leaving.iter().all(|it| it.moving.is_none())
         && waiting.iter().all(is_blocked)
     {
         let may_run = |record: &&DeviceRecord| view.members().may_run(record.device) && is_available(&record.capacity);

@@ -1,7 +1,7 @@
 //! Lets the number of replicas follow the load, within a range (rule 33k). Keeps no state: the replicas that exist are the
 //! number, and a step counts only after it has been wanted for a while.
 
-use super::keeper::{KeeperStep, ReplicaState, StoredService, keepers, online};
+use super::keeper::{KeeperStep, ReplicaState, StoredService, all_keepers_have, online};
 use super::{could_run, is_available, listed_replicas};
 use crate::{DeviceRecord, SchedulerView};
 
@@ -101,6 +101,5 @@ pub(super) fn step(
 /// Whether no online device would cancel a further replica.
 #[must_use]
 pub fn can_scale(view: SchedulerView<'_>) -> bool {
-    let mut older = online(view).filter(|record| !record.capacity.permissions.contains(SCALING_CAPABILITY));
-    older.all(|record| keepers(view).all(|keeper| keeper != record.device))
+    all_keepers_have(view, SCALING_CAPABILITY)
 }

@@ -200,6 +200,8 @@ pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, each_side_runs_the_count_of_the_newest_revision);
     require!(world, a_command_beside_a_replica_waits_for_no_slot);
     require!(world, replicas_follow_the_load_without_swinging);
+    require!(world, only_a_rising_load_adds_a_replica_ahead);
+    require!(world, a_replica_moves_to_the_better_device_and_rests);
     require!(world, a_service_is_never_short_of_replicas_for_long);
     require!(world, a_stop_frees_the_room_that_was_foreseen);
 }

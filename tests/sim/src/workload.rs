@@ -210,6 +210,17 @@ pub enum ServiceRole {
     Installed(TrueMicros),
     /// No task: from this time on, clients need so many percent of one replica. The service may then use all devices.
     Demand(TrueMicros, u64),
+    /// No task: the service scales ahead, and may use all devices.
+    ForecastDemand {
+        /// The demand at the beginning, in percent of one replica.
+        percent: u64,
+        /// The points that it gains in each minute.
+        rise: u64,
+        /// The most points that a measurement adds.
+        noise: u64,
+    },
+    /// No task: other work keeps the script's device busy between these times. Replicas then may move.
+    OtherWork(TrueMicros, TrueMicros),
 }
 
 /// The part of a script in a schedule, other than a due time or its log.

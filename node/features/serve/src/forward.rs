@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::balance::{ListedReplica, ReplicaKey, ReplicaLoads};
 use crate::connections::{ConnectionPlace, ConnectionSet, ConnectionSide, WatchedConnection};
 use crate::device_port::ServiceListener;
 use crate::hub::{CountedConnection, ReplicaHub};
@@ -40,17 +41,6 @@ const CONNECTIONS_MAX: usize = 1024;
 const COPY_BYTES: usize = 32 * 1024;
 const ACCEPTED: u8 = 1;
 
-/// A replica that takes connections.
-#[derive(Clone, Copy, Debug)]
-pub struct ListedReplica {
-    /// Its device.
-    pub device: DeviceId,
-    /// Its program has to start first.
-    pub is_idle: bool,
-    /// Its device accepts [`StreamKind::MemberForward`].
-    pub knows_origins: bool,
-}
-
 /// Knows where the replicas of services are.
 #[async_trait]
 pub trait ServiceDirectory: Send + Sync {
@@ -63,32 +53,6 @@ pub trait ServiceDirectory: Send + Sync {
 struct PeerLane {
     window: LinkWindow,
     streams: Arc<ConnectionSet>,
-}
-
-/// The open connections of this device by service and replica, each with the number of the last one.
-#[derive(Default)]
-pub(crate) struct ReplicaLoads {
-    by_replica: BTreeMap<(Arc<str>, DeviceId), (usize, u64)>,
-    count: u64,
-}
-
-impl ReplicaLoads {
-    /// Counts a connection to the replica with the fewest; equal ones take turns.
-    pub(crate) fn open(&mut self, service: &Arc<str>, listed: &[ListedReplica]) -> Option<(Arc<str>, DeviceId)> {
-        let rank = |replica: &&ListedReplica| {
-            let (open, last) = self.by_replica.get(&(Arc::clone(service), replica.device)).copied().unwrap_or_default();
-            (open, replica.is_idle, last)
-        };
-        let key = (Arc::clone(service), listed.iter().min_by_key(rank)?.device);
-        self.count += 1;
-        let load = self.by_replica.entry(key.clone()).or_default();
-        *load = (load.0 + 1, self.count);
-        Some(key)
-    }
-
-    pub(crate) fn close(&mut self, key: &(Arc<str>, DeviceId)) {
-        self.by_replica.entry(key.clone()).and_modify(|(open, _)| *open -= 1);
-    }
 }
 
 struct SharedForwarder {
@@ -111,7 +75,7 @@ impl std::fmt::Debug for ServiceForwarder {
 }
 
 /// Counts a connection in [`ReplicaLoads`] until it is dropped.
-struct ChosenReplica(ServiceForwarder, (Arc<str>, DeviceId));
+struct ChosenReplica(ServiceForwarder, ReplicaKey);
 
 impl Drop for ChosenReplica {
     fn drop(&mut self) {

@@ -1,18 +1,21 @@
 //! The replicas on this device: their states for the device's record, and the connections to their programs.
 
+use rc_node_base::calendar::timestamp::rfc3339;
+use rc_node_base::clock;
 use rc_node_base::locks::locked;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use rc_node_model::serve::{
-    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, RESTARTS_NOTE_PREFIX, ReplicaNote, ReplicaPhase,
-    ServeOptions, UNSAVED_NOTE_PREFIX,
+    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, MOVED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, RESTARTS_NOTE_PREFIX,
+    ReplicaNote, ReplicaPhase, ServeOptions, UNSAVED_NOTE_PREFIX,
 };
 use rc_scheduler::Capacity;
 use rc_scheduler::service::{
-    BESIDE_PREFIX, LOAD_NOTE_PREFIX, PORT_NOTE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaLoad, ReplicaStage,
-    listed_replicas,
+    BESIDE_PREFIX, LOAD_NOTE_PREFIX, MOVE_NOTE_PREFIX, MoveCause, PORT_NOTE_PREFIX, REPLICA_PREFIX, ReplicaId,
+    ReplicaLoad, ReplicaMove, ReplicaStage, listed_replicas,
 };
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -23,6 +26,9 @@ use crate::crashes::CrashHistory;
 use crate::device_port::{PortClaim, PortClaims, ServiceListener};
 use crate::port::ProgramPort;
 use crate::replica::LocalReplica;
+
+/// The time for which a device tells that a replica has moved away.
+const MOVED_NOTE_TIME: Duration = Duration::from_hours(24);
 
 /// The changing part of a replica.
 #[derive(Debug)]
@@ -41,7 +47,12 @@ pub(crate) struct SlotState {
     pub(crate) visits: usize,
     /// `None` unless the number of replicas follows it.
     pub(crate) load: Option<ReplicaLoad>,
-    /// It gets no further connections, because the load is low.
+    /// The ready replicas of its service in the whole cluster, while `load` is measured.
+    pub(crate) ready_replicas: usize,
+    /// The CPU usage of its program in thousandths of a core, if it may move.
+    pub(crate) cpu_milli: u32,
+    moving: Option<ReplicaMove>,
+    /// It gets no further connections, because the load is low or it has moved.
     is_retiring: bool,
     /// The number of all connections so far.
     pub(crate) uses: u64,
@@ -73,6 +84,7 @@ impl ReplicaSlot {
             (UNSAVED_NOTE_PREFIX, state.unsaved_file.clone()),
             (RESTARTS_NOTE_PREFIX, state.restarts.clone().map(|(_, text)| text)),
             (LOAD_NOTE_PREFIX, state.load.and_then(ReplicaLoad::note).map(str::to_owned)),
+            (MOVE_NOTE_PREFIX, state.moving.as_ref().map(ReplicaMove::to_string)),
             (PORT_NOTE_PREFIX, state.has_device_port.then(String::new)),
         ];
         notes.into_iter().filter_map(|(prefix, text)| Some((format!("{prefix}{}", self.key), text?)))
@@ -134,6 +146,9 @@ impl ReplicaHub {
             connections: 0,
             visits: 0,
             load: None,
+            ready_replicas: 1,
+            cpu_milli: 0,
+            moving: None,
             is_retiring: false,
             uses: 0,
             unsaved_file: None,
@@ -178,6 +193,19 @@ impl ReplicaHub {
         }
     }
 
+    /// Sets a note, and removes it after some time unless it has changed.
+    pub(crate) fn set_note_for(&self, time: Duration, key: String, text: String) {
+        self.set_note(key.clone(), Some(text.clone()));
+
+        let hub = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(time).await;
+            if locked(&hub.0.notes).get(&key) == Some(&text) {
+                hub.set_note(key, None);
+            }
+        });
+    }
+
     pub(crate) fn remove(&self, slot: &Arc<ReplicaSlot>) {
         locked(&self.0.slots).retain(|other| !Arc::ptr_eq(other, slot));
         self.announce();
@@ -194,9 +222,15 @@ impl ReplicaHub {
 
     /// Replaces the notes about replicas in this device's record.
     pub fn apply(&self, capacity: &mut Capacity) {
-        let of_replicas =
-            [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, PORT_NOTE_PREFIX, LOAD_NOTE_PREFIX];
-        let of_services = [KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, ADDRESS_NOTE_PREFIX];
+        let of_replicas = [
+            REPLICA_PREFIX,
+            RESTARTS_NOTE_PREFIX,
+            UNSAVED_NOTE_PREFIX,
+            PORT_NOTE_PREFIX,
+            LOAD_NOTE_PREFIX,
+            MOVE_NOTE_PREFIX,
+        ];
+        let of_services = [KILLED_NOTE_PREFIX, MOVED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, ADDRESS_NOTE_PREFIX];
         capacity.notes.retain(|key, _| !of_replicas.iter().chain(&of_services).any(|prefix| key.starts_with(prefix)));
         capacity.notes.extend(locked(&self.0.slots).iter().flat_map(|slot| slot.notes()));
         capacity.notes.extend(locked(&self.0.notes).clone());
@@ -214,15 +248,49 @@ impl ReplicaHub {
         Some(own.max_by_key(|slot| slot.state.borrow().phase.takes_connections())?.task.clone())
     }
 
-    /// Names the services whose load is measured, and the tasks of the replicas that get no further connections.
-    pub fn follow_load(&self, services: &[&str], retiring: &[String]) {
+    /// Names the services whose load is measured, each with its number of ready replicas, and the tasks of the replicas that get
+    /// no further connections.
+    pub fn follow_load(&self, services: &BTreeMap<&str, usize>, retiring: &[String]) {
         for slot in locked(&self.0.slots).iter() {
+            let ready = services.get(slot.service()).copied();
             slot.state.send_if_modified(|state| {
                 state.is_retiring = retiring.contains(&slot.task);
-                let load = services.contains(&slot.service()).then(|| state.load.unwrap_or_default());
+                state.ready_replicas = ready.unwrap_or(1);
+                let load = ready.map(|_| state.load.unwrap_or_default());
                 std::mem::replace(&mut state.load, load) != load
             });
         }
+    }
+
+    /// For the task of a replica that may move: how long it waits for that, and its CPU usage in thousandths of a core.
+    pub fn mobility(&self, task: &str) -> Option<(Duration, u32)> {
+        let slot = locked(&self.0.slots).iter().find(|slot| slot.task == task).cloned()?;
+        let delay = Duration::try_from_secs_f64(slot.options.move_after?).ok()?;
+        let state = slot.state.borrow();
+        Some((delay, if state.phase == ReplicaPhase::Ready { state.cpu_milli } else { 0 }))
+    }
+
+    /// Announces these moves, by the task of each replica, and withdraws all others.
+    pub fn announce_moves(&self, moves: &BTreeMap<String, ReplicaMove>) {
+        for slot in locked(&self.0.slots).iter() {
+            let moving = moves.get(&slot.task).copied();
+            if slot.state.send_if_modified(|state| std::mem::replace(&mut state.moving, moving) != moving) {
+                self.announce();
+            }
+        }
+    }
+
+    /// Publishes why a replica that is about to be cancelled has moved, if it has.
+    pub fn note_departure(&self, task: &str) {
+        let Some(slot) = locked(&self.0.slots).iter().find(|slot| slot.task == task).cloned() else { return };
+        let Some(moving) = slot.state.borrow().moving else { return };
+
+        let why = match moving.cause {
+            MoveCause::Crowded => "other work kept the CPU above 85%",
+            _ => "a much faster device was available",
+        };
+        let text = format!("at {}, because {why}", rfc3339(clock::now().wall_ms));
+        self.set_note_for(MOVED_NOTE_TIME, format!("{MOVED_NOTE_PREFIX}{}", slot.service()), text);
     }
 
     /// Whether cancelling this task breaks no connection here.

@@ -3,12 +3,14 @@
 
 #![forbid(unsafe_code)]
 
+mod balance;
 mod connections;
 mod crashes;
 mod device_port;
 mod forward;
 mod hub;
 mod link_window;
+mod load;
 mod origin;
 mod port;
 mod publish;
@@ -17,8 +19,9 @@ mod replica;
 mod tests;
 mod tunnel;
 
+pub use balance::ListedReplica;
 pub use device_port::{PortClaims, ServiceListener};
-pub use forward::{ListedReplica, ServiceDirectory, ServiceForwarder, listen};
+pub use forward::{ServiceDirectory, ServiceForwarder, listen};
 pub use hub::{ReplicaHub, ServiceConnector};
 pub use origin::ClientOrigin;
 pub use port::ProgramPort;

@@ -8,7 +8,7 @@ use rc_node_base::clock;
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
 use rc_node_model::serve::{KILLED_NOTE_PREFIX, ReplicaPhase};
-use rc_scheduler::service::{LOAD_WINDOW_MS, ReplicaId, ReplicaLoad, ReplicaStage, TRIAL_MS};
+use rc_scheduler::service::{ReplicaLoad, ReplicaStage, TRIAL_MS};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::crashes::CrashHistory;
@@ -32,8 +32,6 @@ const RECHECK_PAUSE: Duration = Duration::from_secs(2);
 const ANSWER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The pause between two looks at the time that is left for open connections.
 const STOP_PAUSE: Duration = Duration::from_millis(100);
-/// Looks at the connections for one measurement of the load.
-const LOAD_SAMPLES: u64 = 25;
 /// Failed checks in a row after which the program is stopped.
 const FAILED_CHECKS_MAX: u32 = 3;
 
@@ -94,7 +92,7 @@ impl LocalReplica {
         }
     }
 
-    fn publish(&self, change: impl FnOnce(&mut SlotState)) {
+    pub(crate) fn publish(&self, change: impl FnOnce(&mut SlotState)) {
         self.slot.state.send_modify(change);
         self.hub.announce();
     }
@@ -121,15 +119,10 @@ impl LocalReplica {
     /// The program was stopped; `killed_after` is the time after which it had not ended.
     pub fn note_stop(&self, killed_after: Option<Duration>) {
         self.publish(|state| (state.claim, state.load) = (None, state.load.and(Some(ReplicaLoad::Quiet))));
-        let Some(replica) = ReplicaId::parse(&self.slot.key) else { return };
-        let hub = self.hub.clone();
-        let key = format!("{KILLED_NOTE_PREFIX}{}", replica.service);
-        hub.set_note(key.clone(), killed_after.map(show_duration));
-        if killed_after.is_some() {
-            tokio::spawn(async move {
-                sleep(KILL_NOTE_TIME).await;
-                hub.set_note(key, None);
-            });
+        let key = format!("{KILLED_NOTE_PREFIX}{}", self.slot.service());
+        match killed_after {
+            Some(time) => self.hub.set_note_for(KILL_NOTE_TIME, key, show_duration(time)),
+            None => self.hub.set_note(key, None),
         }
     }
 
@@ -197,9 +190,11 @@ impl LocalReplica {
             self.enter(ReplicaPhase::Ready);
             return self.mature().await;
         };
+        let begun = Instant::now();
         if let Err(why) = self.until_ready(&mut port).await {
             return ReplicaStop::NeverReady(why);
         }
+        let start_time = begun.elapsed();
 
         let port = Arc::new(port);
         let service = self.slot.service();
@@ -216,27 +211,7 @@ impl LocalReplica {
             () = self.until_unused() => ReplicaStop::Unused,
             why = self.until_unhealthy(ctx, &port) => ReplicaStop::Unhealthy(why),
             never = self.mature() => never,
-            never = self.measure_load() => never,
-        }
-    }
-
-    /// Publishes for how much of the time a client waits for the program. Never returns.
-    async fn measure_load(&self) -> ReplicaStop {
-        let mut states = self.slot.state.subscribe();
-        loop {
-            let may_change =
-                |it: &SlotState| it.load.is_some_and(|load| load != ReplicaLoad::Quiet || it.connections > 0);
-            drop(states.wait_for(may_change).await);
-
-            let mut busy = 0;
-            for _ in 0..LOAD_SAMPLES {
-                sleep(Duration::from_millis(LOAD_WINDOW_MS / LOAD_SAMPLES)).await;
-                busy += u64::from(self.slot.accepted.is_working());
-            }
-            let load = ReplicaLoad::of_percent(100 * busy / LOAD_SAMPLES);
-            if self.slot.state.borrow().load != Some(load) {
-                self.publish(|state| state.load = state.load.and(Some(load)));
-            }
+            never = self.measure_load(start_time) => never,
         }
     }
 

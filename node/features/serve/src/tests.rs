@@ -7,17 +7,15 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use rc_node_handler::TaskContext;
 use rc_node_model::serve::ServeOptions;
-use rc_scheduler::DeviceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::connections::{ConnectionSet, ConnectionSide, WatchedConnection};
-use crate::forward::ReplicaLoads;
 use crate::link_window::LinkWindow;
 use crate::origin::ClientOrigin::Member;
-use crate::{ListedReplica, ProgramPort, ReplicaHub, ReplicaStop, tunnel};
+use crate::{ProgramPort, ReplicaHub, ReplicaStop, tunnel};
 
 async fn carry(socket: TcpStream, link: DuplexStream, window: Arc<LinkWindow>) {
     tunnel::carry((ConnectionSide::Client, socket), Box::new(link), &window, &WatchedConnection::new(Member)).await;
@@ -93,19 +91,6 @@ async fn the_window_holds_what_the_link_carries_in_a_period() {
     tokio::time::advance(Duration::from_secs(5)).await;
     window.arrived(sent * 1024);
     assert_eq!(tokio::task::unconstrained(async { fill() }).await, 16);
-}
-
-#[test]
-fn a_connection_goes_to_the_replica_with_the_fewest_and_equal_ones_take_turns() {
-    let listed = [1, 2, 3].map(|id| ListedReplica { device: DeviceId([id; 16]), is_idle: false, knows_origins: true });
-    let (mut loads, web) = (ReplicaLoads::default(), Arc::<str>::from("web"));
-    // The first connection stays open.
-    assert_eq!(loads.open(&web, &listed).unwrap().1, listed[0].device);
-    for at in [1, 2, 1, 2] {
-        let key = loads.open(&web, &listed).unwrap();
-        assert_eq!(key.1, listed[at].device);
-        loads.close(&key);
-    }
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use crate::task_types::volume::VolumeUse;
 use crate::task_types::{checkpoint, places};
 use rc_node_base::text::mentions;
 use rc_node_guess::shell::is_shell_or_script;
-use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
+use rc_scheduler::service::{MOVING_CAPABILITY, SCALING_CAPABILITY, SERVICES_CAPABILITY};
 use rc_scheduler::suspension::{PIPES_CAPABILITY, SUSPENSION_CAPABILITY, TERMINAL_CAPABILITY};
 use rc_scheduler::{Capacity, NewTask};
 use serde_json::Value;
@@ -147,6 +147,7 @@ const CAPABILITIES: &[Capability] = {
         V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
         V0_6 Unix Rule(PLACES_CAPABILITY)          => ;
         V0_6 All  Rule(SUSPENSION_CAPABILITY)      => ;
+        V0_7 All  Rule(MOVING_CAPABILITY)          => ;
         V0_7 All  Rule(LOCAL_VIEW_CAPABILITY)      => ;
     }
 };

@@ -56,6 +56,12 @@ pub struct ServeOptions {
     /// lack this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub image_defaults: bool,
+    /// Seconds for which another device must be better before a running replica moves there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub move_after: Option<f64>,
+    /// A replica counts as busy as soon as the trend of its load predicts that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scale_ahead: bool,
 }
 
 impl ServeOptions {
@@ -231,6 +237,9 @@ pub const RESTARTS_NOTE_PREFIX: &str = "restarts/";
 
 /// The beginning of the name of a note that says how the last program of a service was killed on the device.
 pub const KILLED_NOTE_PREFIX: &str = "killed/";
+
+/// The beginning of the name of a note that says when and why a replica of a service has last moved away from the device.
+pub const MOVED_NOTE_PREFIX: &str = "moved/";
 
 /// The beginning of the name of a note with a device's [`PublicationState`] for a service.
 pub const PUBLISHED_NOTE_PREFIX: &str = "published/";

@@ -3,11 +3,13 @@
 pub mod a_command_beside_a_replica_waits_for_no_slot;
 pub mod a_device_runs_one_replica_of_a_revision;
 pub mod a_paused_schedule_submits_nothing;
+pub mod a_replica_moves_to_the_better_device_and_rests;
 pub mod a_service_is_never_short_of_replicas_for_long;
 pub mod a_stop_frees_the_room_that_was_foreseen;
 pub mod each_side_runs_the_count_of_the_newest_revision;
 pub mod no_due_time_is_forgotten;
 pub mod no_due_time_runs_twice_without_a_split;
+pub mod only_a_rising_load_adds_a_replica_ahead;
 pub mod replicas_follow_the_load_without_swinging;
 pub mod runs_of_a_schedule_do_not_overlap;
 pub mod the_catalog_is_what_users_asked_for;

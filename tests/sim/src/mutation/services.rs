@@ -4,6 +4,31 @@ use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
+    "a rising load is not foreseen" breaks "33m" in Scene("service-forecast") => {
+        "service/forecast.rs": "Some(ReplicaLoad::Busy) => " => "Some(ReplicaLoad::Busy) if !MUTANT => ";
+    }
+
+    "noise counts as a trend" breaks "33m" in Scene("service-forecast") => {
+        "service/forecast.rs": "|| !rises_throughout(&demands) {" => "|| !MUTANT && !rises_throughout(&demands) {";
+        "service/forecast.rs": "if (count - 2) * explained <" => "if !MUTANT && (count - 2) * explained <";
+    }
+
+    "a replica moves at once" breaks "33l" in Scene("service-moves") => {
+        "service/keeper.rs": "delay_ms, _) => delay_ms," => "delay_ms, _) => if MUTANT { 0 } else { delay_ms },";
+    }
+
+    "a replica stays on a slow device" breaks "33l" in Scene("service-moves") => {
+        "service/moves.rs": "if is_slowest &&" => "if is_slowest && !MUTANT &&";
+    }
+
+    "a replica stays on a crowded device" breaks "33l" in Scene("service-moves") => {
+        "service/moves.rs": "usage_ppm > CROWDED_PPM &&" => "usage_ppm > CROWDED_PPM && !MUTANT &&";
+    }
+
+    "the replica with the highest number goes first" breaks "33d" in Scene("service-moves") => {
+        "service/keeper.rs": "if !all_keepers_have(view, MOVING_CAPABILITY) {" => "if MUTANT || !all_keepers_have(view, MOVING_CAPABILITY) {";
+    }
+
     "a replica that is not busy counts as quiet" breaks "33k" in Scene("service-load") => {
         "service/scaling.rs": "const fn of_percent(percent: u64) -> Self {"
             => "fn of_percent(percent: u64) -> Self { let percent = if MUTANT && percent < 75 { 0 } else { percent };";

@@ -7,7 +7,7 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::invariants::each_side_runs_the_count_of_the_newest_revision::SETTLES_WITHIN;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, OLD_RELEASE, ServiceRole, TaskScript};
+use crate::workload::{AttemptPattern, COMMAND, OLD_RELEASE, ServiceRole, TaskScript};
 use rc_scheduler::service::{BESIDE_CAPABILITY, DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
 use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
@@ -319,6 +319,40 @@ pub(super) fn load(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::None, 2 + seed as usize % 3, 1, 7);
     for (at, percent) in [(1, rng.between(60, 320)), (3, rng.between(0, 160)), (5, rng.between(0, 80))] {
         add(&mut scenario, ServiceRole::Demand(step(at), percent), Scenario::nothing());
+    }
+    scenario
+}
+
+/// A service scales ahead. Its demand rises for even seeds, and is steady but noisy for odd ones.
+pub(super) fn forecast(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, 3, 1, 6);
+    let demand = if seed.is_multiple_of(2) {
+        ServiceRole::ForecastDemand { percent: rng.between(0, 10), rise: 30, noise: 2 }
+    } else {
+        ServiceRole::ForecastDemand { percent: 44, rise: 0, noise: 30 }
+    };
+    add(&mut scenario, demand, Scenario::nothing());
+    scenario
+}
+
+/// Other work keeps the fast device busy at first, then for a moment, and at the end. In between, the service grows and
+/// shrinks.
+pub(super) fn moves(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 3;
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, devices, 1, 8);
+    let fast = rng.index(devices);
+    for (index, device) in scenario.devices.iter_mut().enumerate() {
+        device.speed_permille = Some(if index == fast { 2_000 } else { 1_000 });
+    }
+    // The speed does not count for a task that only waits.
+    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
+        script.spec.task_type = COMMAND.to_owned();
+    }
+
+    define(&mut scenario, step(3), rng.index(devices), 1, 2);
+    define(&mut scenario, step(4), rng.index(devices), 1, 1);
+    for (from, until) in [(0, step(1)), (step(5), step(5) + 20 * SECOND), (step(6), FOR_EVER)] {
+        add(&mut scenario, ServiceRole::OtherWork(from, until), TaskScript { device: fast, ..Scenario::nothing() });
     }
     scenario
 }

@@ -118,8 +118,8 @@ impl SimWorld {
     fn take_step(&mut self, device: usize, step: KeeperStep) {
         match step {
             KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => self.client(ClientOp::Cancel(task, device)),
-            // These services have no range.
-            KeeperStep::Grow(..) | KeeperStep::Shrink(..) => {}
+            // These services have no range, and do not move.
+            KeeperStep::Grow(..) | KeeperStep::Shrink(..) | KeeperStep::Move(..) => {}
             KeeperStep::Merge(task) => {
                 let is_of = |kind: &usize| self.history_on(device, *kind).all().iter().any(|it| it.task == task);
                 let Some(kind) = (0..ENTRY_TYPES.len()).find(is_of) else { return };

@@ -10,17 +10,21 @@ use crate::invariants;
 use crate::scenes::{SOFTWARE, VOLUME};
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
-    BESIDE_CAPABILITY, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, PORT_NOTE_PREFIX, READY_WORDS, ReplicaId,
-    ReplicaLoad, ReplicaRange, ReplicaStage, ReplicaState, SCALING_CAPABILITY, SERVE_PERMISSION, SERVICES_CAPABILITY,
-    StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
+    BESIDE_CAPABILITY, DemandForecast, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, MOVE_NOTE_PREFIX,
+    MOVING_CAPABILITY, PORT_NOTE_PREFIX, READY_WORDS, ReplicaId, ReplicaLoad, ReplicaMove, ReplicaRange, ReplicaStage,
+    ReplicaState, SCALING_CAPABILITY, SERVE_PERMISSION, SERVICES_CAPABILITY, StoredService, TRIAL_MS, keeper_steps,
+    keeper_turn, lacking_devices, wanted_move,
 };
 use rc_scheduler::{Blocked, SchedulerView, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Pause between two looks; a node looks whenever something changes.
 const PAUSE: TrueMicros = 100 * MS;
 /// The time that the program of a replica needs to become ready.
 pub(crate) const PROGRAM_START: TrueMicros = SECOND;
+/// The time for which another device must be better before a replica moves.
+pub(crate) const MOVE_AFTER: TrueMicros = 30 * SECOND;
 
 /// The memory of the devices and of the invariants.
 #[derive(Clone, Default, Debug)]
@@ -37,6 +41,11 @@ pub struct SimService {
     loads: BTreeMap<usize, (ReplicaLoad, TrueMicros)>,
     /// For the beginning of each demand, the numbers of ready replicas since.
     pub(crate) counts: BTreeMap<TrueMicros, Vec<usize>>,
+    forecasts: BTreeMap<usize, DemandForecast>,
+    /// The move that each device has announced.
+    moves: BTreeMap<usize, ReplicaMove>,
+    /// Whether the fast device had a ready replica at the last look.
+    pub(crate) was_on_fast_device: Option<bool>,
 }
 
 impl SimWorld {
@@ -117,23 +126,70 @@ impl SimWorld {
         })
     }
 
+    /// The current size, the rise and the noise of a [demand with a forecast](ServiceRole::ForecastDemand).
+    pub(crate) fn forecast_demand(&self) -> Option<(u64, u64, u64)> {
+        self.scripts.iter().find_map(|script| match script.in_service? {
+            ServiceRole::ForecastDemand { percent, rise, noise } => {
+                Some((percent + rise * self.now / (60 * SECOND), rise, noise))
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether the number of replicas follows the load.
+    pub(crate) fn has_replica_range(&self) -> bool {
+        self.demand().is_some() || self.forecast_demand().is_some()
+    }
+
+    /// The load that the replica on a device would measure now.
+    fn measure_load(&mut self, device: usize) -> Option<ReplicaLoad> {
+        let ready = self.ready_count().max(1);
+        let Some((demand, _, noise)) = self.forecast_demand() else {
+            return Some(ReplicaLoad::of_percent(self.demand()?.1 / ready as u64));
+        };
+
+        let percent = (demand / ready as u64 + self.dice.exec.between(0, noise)).min(100);
+        let forecast = self.service.forecasts.entry(device).or_insert_with(|| DemandForecast::new(PROGRAM_START / MS));
+        Some(forecast.measure(percent, ready))
+    }
+
     /// The note with the load of the replica on a device. It lags by up to a window.
     fn load_note(&mut self, device: usize) -> Option<(String, String)> {
-        let percent = self.demand()?.1 / self.ready_count().max(1) as u64;
-        let (load, next) = self.service.loads.entry(device).or_default();
-        if self.now >= *next {
-            (*load, *next) = (ReplicaLoad::of_percent(percent), self.now + LOAD_WINDOW_MS * MS);
+        if self.service.loads.get(&device).is_none_or(|(_, next)| self.now >= *next) {
+            let load = self.measure_load(device)?;
+            self.service.loads.insert(device, (load, self.now + LOAD_WINDOW_MS * MS));
         }
-        let note = load.note()?.to_owned();
+        let note = self.service.loads[&device].0.note()?;
+        self.replica_note(device, LOAD_NOTE_PREFIX, note.to_owned())
+    }
+
+    fn replica_note(&self, device: usize, prefix: &str, text: String) -> Option<(String, String)> {
         let id = self.devices[device].executor.runs.values().find_map(|run| self.replica_of(run))?;
-        Some((format!("{LOAD_NOTE_PREFIX}{id}"), note))
+        Some((format!("{prefix}{id}"), text))
+    }
+
+    /// The device and the times of each period of [other work](ServiceRole::OtherWork).
+    pub(crate) fn other_work(&self) -> impl Iterator<Item = (usize, Range<TrueMicros>)> {
+        self.scripts.iter().filter_map(|script| match script.in_service? {
+            ServiceRole::OtherWork(from, until) => Some((script.device, from..until)),
+            _ => None,
+        })
+    }
+
+    /// The times so far at which other work has begun or ended.
+    pub(crate) fn changes_of_other_work(&self) -> impl Iterator<Item = TrueMicros> {
+        self.other_work().flat_map(|(_, times)| [times.start, times.end]).filter(|at| *at <= self.now)
+    }
+
+    fn replicas_may_move(&self) -> bool {
+        self.other_work().next().is_some()
     }
 
     /// The scripts of the definitions with their revisions and counts, the oldest first.
     pub(crate) fn definitions(&self) -> impl DoubleEndedIterator<Item = (usize, StoredService)> {
         self.tasks.iter().filter_map(|(script, task)| match self.scripts[*script].in_service? {
             ServiceRole::Definition { revision, replicas } => {
-                let max = if self.demand().is_some() { self.n() } else { replicas };
+                let max = if self.has_replica_range() { self.n() } else { replicas };
                 let replicas = ReplicaRange { max, ..replicas.into() };
                 Some((*script, StoredService { task: *task, revision, replicas }))
             }
@@ -157,9 +213,24 @@ impl SimWorld {
                 .extend(Vec::from_iter(has.notes.keys().map(|id| (format!("{PORT_NOTE_PREFIX}{id}"), String::new()))));
         }
         has.notes.extend(self.load_note(device));
+        if let Some(moving) = self.service.moves.get(&device) {
+            has.notes.extend(self.replica_note(device, MOVE_NOTE_PREFIX, moving.to_string()));
+        }
+        if self.replicas_may_move() {
+            let is_busy = self.other_work().any(|(on, times)| on == device && times.contains(&self.now));
+            has.cpu_usage_ppm = Some(if is_busy { 950_000 } else { 50_000 });
+            self.devices[device].load = has.cpu_usage_ppm;
+        }
         has.permissions.extend(
-            [SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, SCALING_CAPABILITY, "write_files"]
-                .map(str::to_owned),
+            [
+                SERVE_PERMISSION,
+                SERVICES_CAPABILITY,
+                BESIDE_CAPABILITY,
+                SCALING_CAPABILITY,
+                MOVING_CAPABILITY,
+                "write_files",
+            ]
+            .map(str::to_owned),
         );
         if self.installed_at(device).is_some_and(|at| at <= self.now) {
             has.permissions.insert(SOFTWARE.to_owned());
@@ -196,11 +267,16 @@ impl SimWorld {
             shares.filter_map(|(task, to)| Some(ClientOp::Share(task, device, self.names.index(to)?))).collect();
         let (steps, turn) = (self.keeper_steps(view, &open), keeper_turn(view));
         let mut starts = Vec::new();
+        let is_moving = steps.iter().any(|step| matches!(step, KeeperStep::Move(..)));
+        if !is_moving {
+            self.service.moves.remove(&device);
+        }
         for step in self.due_steps(device, steps, turn) {
             match step {
                 KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) | KeeperStep::Shrink(task, _) => {
                     requests.push(ClientOp::Cancel(task, device))
                 }
+                KeeperStep::Move(_, _, moving) => drop(self.service.moves.insert(device, moving)),
                 // These definitions have no stamps.
                 KeeperStep::Merge(_) => {}
                 KeeperStep::Start(definition, number) | KeeperStep::Grow(definition, number) => {
@@ -247,7 +323,18 @@ impl SimWorld {
         let is_current = |task| open.contains(&task) && view.record(task).is_some_and(|it| !it.resolve().cancel_asked);
         let versions: Vec<_> = self.definitions().map(|(_, it)| it).filter(|it| is_current(it.task)).collect();
         let replicas: Vec<_> = open.iter().filter_map(|task| ReplicaState::of(view, *task)).collect();
-        if view.is_synced() { keeper_steps(view, &versions, &replicas) } else { Vec::new() }
+        if !view.is_synced() {
+            return Vec::new();
+        }
+
+        let mut steps = keeper_steps(view, &versions, &replicas);
+        if self.replicas_may_move() {
+            for replica in &replicas {
+                let wanted = wanted_move(view, replica, &replicas, 0);
+                steps.extend(wanted.map(|wanted| KeeperStep::Move(replica.task, MOVE_AFTER / MS, wanted)));
+            }
+        }
+        steps
     }
 
     fn script_of_replica(&self, definition: TaskId, number: u32) -> Option<usize> {
@@ -264,7 +351,7 @@ impl SimWorld {
     fn note_service_changes(&mut self) {
         let drained = self.devices.iter().filter(|it| it.capacity.blocked.contains(&Blocked::Draining)).count();
         let edits: usize = self.definitions().map(|(script, _)| 1 + usize::from(self.is_removed(script))).sum();
-        let changes = self.faults + (drained + edits) as u64;
+        let changes = self.faults + (drained + edits + self.changes_of_other_work().count()) as u64;
         if changes != self.service.changes.0 {
             self.service.changes = (changes, self.now);
         }

@@ -13,11 +13,11 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{
     RESTARTS_NOTE_PREFIX, ReplicaNote, ReplicaPhase, ServeOptions, ServiceSpec, UNSAVED_NOTE_PREFIX,
 };
-use rc_node_serve::{ListedReplica, ServiceDirectory};
+use rc_node_serve::{ListedReplica, ReplicaHub, ServiceDirectory};
 use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
 use rc_scheduler::service::{
     DEFINITION_TYPE, KeeperStep, ReplicaRange, ReplicaStage, ReplicaState, could_run, is_replica, keeper_turn,
-    lacking_devices, listed_replicas, may_be_well_elsewhere,
+    lacking_devices, listed_replicas, may_be_well_elsewhere, speed_class, wanted_move,
 };
 use rc_scheduler::volume::without_volume;
 use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId, TaskSpec};
@@ -104,6 +104,8 @@ pub(crate) struct KeptServices {
     pub(crate) services: Vec<KeptService>,
     /// The steps for them, and for the other entries of the catalog.
     pub(crate) steps: Vec<KeeperStep>,
+    /// A replica on this device may move.
+    pub(crate) has_movable: bool,
     /// This device has neither entries nor replicas.
     pub(crate) is_empty: bool,
     /// The number of devices that act before this one; `None` until it has learned what the others did.
@@ -144,8 +146,20 @@ pub(crate) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRe
     peers.filter_map(|peer| peer.record).chain([view.own()])
 }
 
+/// An entry for each replica on this device that may move, with the step if it should.
+fn move_steps(view: SchedulerView<'_>, replicas: &[ReplicaState<'_>], hub: &ReplicaHub) -> Vec<Option<KeeperStep>> {
+    let mut steps = Vec::new();
+    for replica in replicas {
+        if let Some((delay, cpu_milli)) = hub.mobility(&replica.task.to_string()) {
+            let wanted = wanted_move(view, replica, replicas, cpu_milli);
+            steps.push(wanted.map(|wanted| KeeperStep::Move(replica.task, delay.as_millis() as u64, wanted)));
+        }
+    }
+    steps
+}
+
 /// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
-fn keep_services(driver: &mut Driver) -> KeptServices {
+fn keep_services(driver: &mut Driver, hub: &ReplicaHub) -> KeptServices {
     let view = driver.core.view();
     let index = driver.tasks.observers.get::<ServiceIndex>();
     let revoked = &driver.tasks.veto;
@@ -211,9 +225,14 @@ fn keep_services(driver: &mut Driver) -> KeptServices {
             failures,
         }
     };
+    let moves = Vec::from_iter(catalog.services().flat_map(|(_, replicas)| move_steps(view, replicas, hub)));
+    let mut steps = if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() };
+    steps.extend(moves.iter().flatten());
+
     let kept = KeptServices {
         services: catalog.services().map(kept).collect(),
-        steps: if view.members().may_serve(view.me()) { catalog.steps(view, count_of) } else { Vec::new() },
+        steps,
+        has_movable: !moves.is_empty(),
         is_empty: index.tasks.is_empty(),
         turn: view.is_synced().then(|| keeper_turn(view)),
         standby,
@@ -323,7 +342,8 @@ impl NodeHandle {
 
     /// See [`keep_services`].
     pub(crate) async fn keep_services(&self) -> Result<KeptServices, DriverError> {
-        self.query(keep_services).await
+        let hub = self.forwarder().hub().clone();
+        self.query(move |driver| keep_services(driver, &hub)).await
     }
 
     /// The replicas of all services that have not ended.
@@ -362,18 +382,19 @@ impl NodeHandle {
 impl ServiceDirectory for NodeHandle {
     async fn replicas(&self, service: &str) -> Option<Vec<ListedReplica>> {
         let service = service.to_owned();
-        let listed = move |record: &DeviceRecord| {
+        let listed = move |view: SchedulerView<'_>, record: &DeviceRecord| {
             let own = listed_replicas(&record.capacity).filter(|(id, _)| id.service == service);
             let phases = own.filter_map(|(_, note)| Some(ReplicaNote::decode(note)?.phase));
             let is_idle = phases.filter(|it| it.takes_connections()).map(|it| it == ReplicaPhase::Idle).min()?;
             let knows_origins = record.capacity.permissions.contains(IMAGE_SERVICES_CAPABILITY);
-            Some(ListedReplica { device: record.device, is_idle, knows_origins })
+            let speed_permille = speed_class(view, record.device);
+            Some(ListedReplica { device: record.device, speed_permille, is_idle, knows_origins })
         };
         let all = move |driver: &mut Driver| {
             let view = driver.core.view();
             // A guest writes its own record, and must not draw the connections of others.
             let runners = records(view).filter(|record| view.members().may_run(record.device));
-            view.members().may_submit(view.me()).then(|| runners.filter_map(listed).collect())
+            view.members().may_submit(view.me()).then(|| runners.filter_map(|record| listed(view, record)).collect())
         };
         self.query(all).await.ok()?
     }

@@ -34,6 +34,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// The pause while this device learns what the others did.
 const SYNC_PAUSE: Duration = Duration::from_millis(100);
+/// The pause between two looks at the load of a device whose replica may move.
+const MOVE_CHECK_PAUSE: Duration = Duration::from_secs(10);
 /// Time for one step, and for finding the output of a replica.
 const STEP_TIME_MAX: Duration = Duration::from_secs(5);
 /// A trouble ends when the replicas have been ready for this long.
@@ -117,9 +119,13 @@ async fn carry_out(cluster: &ClusterOperations<NodeHandle>, step: KeeperStep) ->
         KeeperStep::Start(definition, number) | KeeperStep::Grow(definition, number) => {
             start(cluster, definition, number).await
         }
-        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) | KeeperStep::Shrink(task, _) => {
+        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
+        KeeperStep::Shrink(task, _) => {
+            node.forwarder().hub().note_departure(&task.to_string());
             Ok(node.cancel(task).await.map(drop)?)
         }
+        // `due_steps` announces it.
+        KeeperStep::Move(..) => Ok(()),
     }
 }
 
@@ -199,8 +205,15 @@ impl ServiceKeeper {
         self.wanted.retain(|step, _| steps.contains(step));
         self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
         let mut retired = Vec::new();
+        let mut moves = BTreeMap::new();
         for step in steps.iter().copied() {
             let turn_at = *self.wanted.entry(step).or_insert(now) + Duration::from_millis(step.wait_ms(turn));
+            if let KeeperStep::Move(task, _, wanted) = step {
+                if self.has_come(turn_at) {
+                    moves.insert(task.to_string(), wanted);
+                }
+                continue;
+            }
             if let KeeperStep::Shrink(task, _) = step
                 && self.has_come(turn_at)
             {
@@ -221,7 +234,12 @@ impl ServiceKeeper {
         }
 
         let is_elastic = |it: &&KeptService| it.wanted.is_some_and(|range| range.min < range.max);
-        hub.follow_load(&Vec::from_iter(here.services.iter().filter(is_elastic).map(|it| &*it.name)), &retired);
+        let measured = here.services.iter().filter(is_elastic).map(|it| (&*it.name, it.ready));
+        hub.follow_load(&measured.collect(), &retired);
+        hub.announce_moves(&moves);
+        if here.has_movable {
+            self.has_come(now + MOVE_CHECK_PAUSE);
+        }
         due
     }
 

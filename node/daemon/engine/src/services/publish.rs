@@ -7,7 +7,7 @@ use rc_node_model::api::{DeviceNames, ServiceView};
 use rc_node_model::capabilities::IMAGE_SERVICES_CAPABILITY;
 use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::serve::{
-    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState, ReplicaNote,
+    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, MOVED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState, ReplicaNote,
 };
 use rc_node_serve::ServicePublication;
 use rc_scheduler::service::listed_replicas;
@@ -87,6 +87,8 @@ pub(super) struct ServiceNotes {
     exposing: Vec<DeviceId>,
     address: Option<String>,
     cannot_scale: bool,
+    /// The devices from which a replica has moved, and when and why.
+    moves: Vec<(DeviceId, String)>,
 }
 
 impl ServiceNotes {
@@ -94,7 +96,10 @@ impl ServiceNotes {
         let service = service.to_owned();
         let notes = node.query(move |driver| {
             let view = driver.core.view();
-            let key = format!("{KILLED_NOTE_PREFIX}{service}");
+            let noted = |prefix: &str| {
+                let key = format!("{prefix}{service}");
+                records(view).filter_map(|it| Some((it.device, it.capacity.notes.get(&key)?.clone()))).collect()
+            };
             Self {
                 publishers: publishers(view)
                     .map(|it| (it.device, PublicationState::of(&it.capacity, &service)))
@@ -103,7 +108,8 @@ impl ServiceNotes {
                     .find_map(|it| it.capacity.notes.get(&format!("{ADDRESS_NOTE_PREFIX}{service}")).cloned()),
                 exposing: records(view).filter(|it| exposes_image(view, it, &service)).map(|it| it.device).collect(),
                 cannot_scale: !rc_scheduler::service::can_scale(view),
-                kills: records(view).filter_map(|it| Some((it.device, it.capacity.notes.get(&key)?.clone()))).collect(),
+                kills: noted(KILLED_NOTE_PREFIX),
+                moves: noted(MOVED_NOTE_PREFIX),
             }
         });
         notes.await.unwrap_or_default()
@@ -111,6 +117,7 @@ impl ServiceNotes {
 
     /// Adds them to a view that has its host name.
     pub(super) fn describe(self, view: &mut ServiceView, names: &dyn DeviceNames) {
+        view.moves.extend(self.moves.iter().map(|(device, words)| format!("from {} {words}", names.name(*device))));
         for (device, time) in self.kills {
             let device = names.name(device);
             view.warnings.push(format!("on {device}, its program had not ended {time} after SIGTERM, and was killed; --stop-timeout gives it longer"));

@@ -16,7 +16,7 @@ use rc_node_model::serve::{
     OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, STOP_SECONDS_MAX, ServeOptions,
 };
 use rc_node_model::task::warm::WARM_VARIABLE;
-use rc_scheduler::service::SERVE_PERMISSION;
+use rc_scheduler::service::{MOVING_CAPABILITY, SERVE_PERMISSION};
 use rc_scheduler::volume::volume_permission;
 use rc_scheduler::{Backoff, ErrorClass, PAYLOAD_BYTES_MAX, RetryPolicy, TimeSpan};
 use serde_json::value::{RawValue, to_raw_value};
@@ -29,10 +29,21 @@ type JsonFields = BTreeMap<String, Box<RawValue>>;
 
 /// The options of a request.
 pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidRequest> {
-    let ServiceRequest { port, ready, idle, start_timeout, stop_timeout, publish, publish_port, .. } = request.clone();
+    let ServiceRequest {
+        port,
+        ready,
+        idle,
+        start_timeout,
+        stop_timeout,
+        publish,
+        publish_port,
+        move_after,
+        scale_ahead,
+        ..
+    } = request.clone();
     let publish = publish || publish_port.is_some();
     let image_defaults = has_image(&request.task);
-    for (field, seconds) in [("idle", idle), ("start_timeout", start_timeout)] {
+    for (field, seconds) in [("idle", idle), ("start_timeout", start_timeout), ("move_after", move_after)] {
         if seconds.is_some_and(|seconds| !(1.0..=SECONDS_MAX).contains(&seconds)) {
             return Err(InvalidRequest::new(field, "must be 1s to 365d"));
         }
@@ -57,6 +68,7 @@ pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidR
         ("idle", idle.is_some()),
         ("start_timeout", start_timeout.is_some()),
         ("publish", publish),
+        ("scale_ahead", scale_ahead),
     ];
     match (port, with_port.into_iter().find(|(_, is_set)| *is_set)) {
         (Some(0), _) => Err(InvalidRequest::new("port", "must be 1 to 65535")),
@@ -65,7 +77,18 @@ pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidR
         _ if !ready.iter().all(is_path) => {
             Err(InvalidRequest::new("ready", "must be the path of a URL, such as /health"))
         }
-        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish, publish_port, image_defaults }),
+        _ => Ok(ServeOptions {
+            port,
+            ready,
+            idle,
+            start_timeout,
+            stop_timeout,
+            publish,
+            publish_port,
+            image_defaults,
+            move_after,
+            scale_ahead,
+        }),
     }
 }
 
@@ -185,6 +208,14 @@ pub(super) async fn of<N: NodeApi>(
 
     task.spec.required_permissions.insert(SERVE_PERMISSION.to_owned());
     task.spec.requirements.enforced.extend((options.port.is_some() && !has_network).then(|| OWN_NETWORK.to_owned()));
+    if options.move_after.is_some() && volume_permission(&task.spec).is_some() {
+        let why = "cannot be set: a replica stays with its volume, which `rc-node volume move` moves";
+        return Err(InvalidRequest::new("move_after", why).into());
+    }
+    // An older holder would ignore these options.
+    if options.move_after.is_some() || options.scale_ahead {
+        task.spec.required_permissions.insert(MOVING_CAPABILITY.to_owned());
+    }
     task.spec.required_permissions.extend(options.stop_timeout.map(|_| STOP_TIMEOUT_CAPABILITY.to_owned()));
     // An older device would show the LAN as localhost, or let the program write beside its volume.
     if options.image_defaults && (options.publish || volume_permission(&task.spec).is_some()) {

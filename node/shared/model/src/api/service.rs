@@ -52,6 +52,13 @@ pub struct ServiceRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 1)))]
     pub publish_port: Option<u16>,
+    /// A running replica moves when another device has been much better for this long: seconds, or a text such as `3m`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = crate::conventions::SECONDS_MAX)))]
+    pub move_after: Option<f64>,
+    /// Replicas are added as soon as the trend of the load predicts that they will be needed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scale_ahead: bool,
 }
 
 /// A request to change the number of replicas.
@@ -125,6 +132,9 @@ pub struct ServiceView {
     /// Why it is not published, or that a program was killed before it had ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// From where, when and why replicas have moved within the last day.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<String>,
     /// The number of replicas that should run.
     pub replicas: u32,
     /// The number up to which further replicas run while all are busy.

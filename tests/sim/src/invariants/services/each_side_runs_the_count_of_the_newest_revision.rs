@@ -12,7 +12,7 @@ pub const SETTLES_WITHIN: TrueMicros = 60 * SECOND;
 
 /// Checks whenever a device has looked at the service.
 pub fn check(world: &SimWorld) -> CheckResult {
-    if world.now < world.service.changes.1 + SETTLES_WITHIN || world.demand().is_some() {
+    if world.now < world.service.changes.1 + SETTLES_WITHIN || world.has_replica_range() {
         return Ok(());
     }
     let awake = || (0..world.n()).filter(|device| world.devices[*device].is_awake() && !world.older[*device]);

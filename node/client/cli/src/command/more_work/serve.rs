@@ -139,6 +139,12 @@ pub(crate) struct ServeAddArgs {
     /// The number of replicas, each on another device; within a range such as 1-3, it grows with the load, and shrinks after 5 quiet minutes [default: as before, or 1]
     #[arg(long, value_name = "N", value_parser = replica_count, help_heading = "Service")]
     replicas: Option<(u32, Option<u32>)>,
+    /// With a range of replicas, add one as soon as the trend of the load predicts that it will be needed
+    #[arg(long, requires = "port", help_heading = "Service")]
+    scale_ahead: bool,
+    /// Move a running replica when another device has been much faster, or other work has kept its own device busy, for this long, e.g. 3m
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Service")]
+    move_after: Option<Duration>,
     /// A replica is ready while GET of this path answers with 2xx [default: when the port accepts connections]
     #[arg(long, value_name = "PATH", requires = "port", help_heading = "Service")]
     ready: Option<String>,
@@ -248,7 +254,12 @@ pub(crate) async fn serve(paths: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             {
                 ProgressReporter::stderr().notice(&format!("{}: {detail}", view.name));
             }
-            all.iter().for_each(tell_warnings);
+            for view in &all {
+                for words in &view.moves {
+                    ProgressReporter::stderr().notice(&format!("{}: a replica moved {words}", view.name));
+                }
+                tell_warnings(view);
+            }
             return Ok(ExitKind::Ok.code());
         }
     };
@@ -339,6 +350,8 @@ async fn request_of(paths: &NodePaths, session: &NodeSession, args: &ServeAddArg
     request.idle = args.idle.map(|time| time.as_secs_f64());
     request.start_timeout = args.start_timeout.map(|time| time.as_secs_f64());
     request.stop_timeout = args.stop_timeout.map(|time| time.as_secs_f64());
+    request.move_after = args.move_after.map(|time| time.as_secs_f64());
+    request.scale_ahead = args.scale_ahead;
     request.publish = args.publish;
     request.publish_port = args.publish_port;
     if args.port.is_some() && args.task.allow_network == Some(true) {

@@ -21,7 +21,7 @@ impl QuantityKind {
     fn of_field(name: &str) -> Option<Self> {
         Some(match name {
             "max_execution_time" | "base_delay" | "max_delay" | "later_seconds" | "late" | "replay" => Self::Seconds,
-            "idle" | "start_timeout" | "stop_timeout" => Self::Seconds,
+            "idle" | "start_timeout" | "stop_timeout" | "move_after" => Self::Seconds,
             "memory_gb" | "storage_gb" => Self::Gigabytes,
             "cpu_limit" => Self::Percent,
             "cpu_cores" | "crash_limit" | "rolling" | "max_concurrent_tasks" => Self::Number,

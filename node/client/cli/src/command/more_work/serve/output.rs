@@ -119,6 +119,7 @@ impl DetailCard for ServiceView {
         lines.extend(published.map(|(host, device)| ("published", StyledCell::new(format!("as {host}, by {device}")))));
         let address = self.published_address.iter().zip(self.publish_port.or(self.port));
         lines.extend(address.map(|(address, port)| ("address", StyledCell::new(format!("{address}:{port}")))));
+        lines.extend(self.moves.iter().map(|words| ("moved", StyledCell::new(words))));
         lines.extend(self.withdrawn.iter().chain(&self.warnings).map(|why| ("note", StyledCell::new(why))));
 
         let unsaved = rc_node_model::health::of_service_files(self);

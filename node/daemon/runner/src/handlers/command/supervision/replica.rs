@@ -252,7 +252,13 @@ impl CommandHandler {
             let processes = process.processes();
             port.accept_declared(declared, move |number| processes.listens_on(number));
         }
-        let attended = async { stop = Some(replica.attend(ctx, port).await) };
+        let sample_usage = process.usage_sampler();
+        let attended = async {
+            tokio::select! {
+                why = replica.attend(ctx, port) => stop = Some(why),
+                never = replica.measure_cpu(move || Some(sample_usage()?.cpu_micros)) => never,
+            }
+        };
         let end = supervise((ctx, attended), process, stdin, None, bounds, None).await;
         *locked(sandbox) = None;
         if let Some(group) = group {
