@@ -7,6 +7,7 @@ mod extra;
 mod fit;
 mod flags;
 mod rows;
+mod short_reason;
 mod style;
 mod table;
 mod words;
@@ -50,6 +51,10 @@ pub(super) trait TableRow: Serialize {
     fn id(&self) -> String;
     /// One cell per heading, including the wide ones.
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell>;
+    /// The text that replaces the column NOTE where that would be cut.
+    fn short_note(&self) -> Option<String> {
+        None
+    }
 }
 
 impl<T: TableRow> TableRow for &T {
@@ -60,6 +65,9 @@ impl<T: TableRow> TableRow for &T {
     }
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         T::cells(self, style)
+    }
+    fn short_note(&self) -> Option<String> {
+        T::short_note(self)
     }
 }
 
@@ -122,7 +130,8 @@ impl<W: Write> FormatPrinter<W> {
                 });
 
                 let cells = cells.collect::<Vec<_>>();
-                table::table(&head, &cells, &self.style, (!wide).then_some(T::FIT))
+                let short_notes = Vec::from_iter(rows.iter().map(TableRow::short_note));
+                table::table(&head, &cells, &short_notes, &self.style, (!wide).then_some(T::FIT))
             }
             OutputFormat::Json => pretty(&rows)?,
             OutputFormat::Jsonl => rows.iter().map(compact).collect::<Result<String, _>>()?,
@@ -134,7 +143,7 @@ impl<W: Write> FormatPrinter<W> {
     /// Prints a table whose headings come from its data.
     pub(super) fn grid(&mut self, head: &[String], rows: &[Vec<StyledCell>]) -> Result<(), CliError> {
         let head: Vec<_> = head.iter().map(|name| name.replace(char::is_control, " ").to_uppercase()).collect();
-        self.text(&table::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows, &self.style, None))
+        self.text(&table::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows, &[], &self.style, None))
     }
 
     /// Prints one line for each row, without headings, for output that grows: words for a table, otherwise as in a

@@ -1,6 +1,7 @@
 //! Table columns of tasks, devices, results and the node itself.
 
 use super::extra::DisplayedExtra;
+use super::short_reason::short_reason;
 use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow, address, checkpoint, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{
@@ -91,6 +92,10 @@ impl TableRow for TaskView {
             StyledCell::some(self.submitted_at.as_ref()),
             StyledCell::new(&self.trace_id),
         ]
+    }
+    fn short_note(&self) -> Option<String> {
+        // An error takes the place of the cause, and its end says most.
+        if self.error.is_some() { None } else { short_reason(self.cause.as_ref()?) }
     }
 }
 

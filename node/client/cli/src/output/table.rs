@@ -37,7 +37,14 @@ impl ColumnGroup {
 
 /// Formats a table with headings; columns without any value are left out. On a terminal, it is shortened as `fit` allows,
 /// and not at all without one. Columns that still do not fit continue on further lines.
-pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle, fit: Option<TableFit>) -> String {
+/// `short_notes` has a replacement for the NOTE of each row, or is empty.
+pub(super) fn table(
+    head: &[&str],
+    rows: &[Vec<StyledCell>],
+    short_notes: &[Option<String>],
+    style: &OutputStyle,
+    fit: Option<TableFit>,
+) -> String {
     let mut texts: Vec<Vec<String>> =
         rows.iter().map(|row| row.iter().map(|cell| shown(&cell.text)).collect()).collect();
     if style.columns.is_some() && fit.is_some() {
@@ -46,28 +53,50 @@ pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle
         }
     }
 
-    let mut used = Vec::new();
-    for (index, heading) in head.iter().enumerate() {
-        let cells = texts.iter().filter_map(|row| row.get(index));
-        if rows.is_empty() || cells.clone().any(|text| !text.is_empty()) {
-            let width = cells.map(|text| columns(text)).fold(columns(heading), usize::max);
-            used.push(TableColumn { index, heading, width });
-        }
+    if let Some((room, fit)) = style.columns.zip(fit)
+        && fit.choose(&used_columns(head, &texts), room).iter().all(|column| column.heading != "TYPE")
+    {
+        name_by_type(head, &mut texts);
     }
+
+    let used = used_columns(head, &texts);
     let lines = match style.columns {
         Some(room) => fitted_lines(&used, room, fit.unwrap_or(TableFit::WHOLE)),
         None => vec![ColumnGroup::of(&used)],
     };
 
     let mut out = String::new();
-    put(&mut out, &lines, style, &|column| (head[column].to_owned(), ColourRole::Dim));
-    for (row, texts) in rows.iter().zip(&texts) {
-        put(&mut out, &lines, style, &|column| {
+    put(&mut out, &lines, style, None, &|column| (head[column].to_owned(), ColourRole::Dim));
+    for (number, (row, texts)) in rows.iter().zip(&texts).enumerate() {
+        let short_note = short_notes.get(number).and_then(Option::as_deref);
+        put(&mut out, &lines, style, short_note, &|column| {
             let text = texts.get(column).cloned().unwrap_or_default();
             (text, row.get(column).map_or(ColourRole::Plain, |cell| cell.paint))
         });
     }
     out
+}
+
+/// The columns that have a value, with their widths.
+fn used_columns<'a>(head: &[&'a str], texts: &[Vec<String>]) -> Vec<TableColumn<'a>> {
+    let mut used = Vec::new();
+    for (index, heading) in head.iter().enumerate() {
+        let cells = texts.iter().filter_map(|row| row.get(index));
+        if texts.is_empty() || cells.clone().any(|text| !text.is_empty()) {
+            let width = cells.map(|text| columns(text)).fold(columns(heading), usize::max);
+            used.push(TableColumn { index, heading, width });
+        }
+    }
+    used
+}
+
+/// Gives the rows without a NAME their TYPE as one, so that they still say what they are when that column is dropped.
+fn name_by_type(head: &[&str], texts: &mut [Vec<String>]) {
+    let place = |heading| head.iter().position(|other| *other == heading);
+    let (Some(name), Some(task_type)) = (place("NAME"), place("TYPE")) else { return };
+    for row in texts.iter_mut().filter(|row| row[name].is_empty()) {
+        row[name] = row[task_type].clone();
+    }
 }
 
 /// Distributes the columns over lines that fit into `room`.
@@ -92,7 +121,13 @@ fn fitted_lines(used: &[TableColumn<'_>], room: usize, fit: TableFit) -> Vec<Col
 }
 
 /// Prints a row or the headings. Further lines without any value are left out.
-fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn Fn(usize) -> (String, ColourRole)) {
+fn put(
+    out: &mut String,
+    lines: &[ColumnGroup],
+    style: &OutputStyle,
+    short_note: Option<&str>,
+    cell: &dyn Fn(usize) -> (String, ColourRole),
+) {
     for (number, ColumnGroup { columns: places, widths, indent, overflow }) in lines.iter().enumerate() {
         if number > 0 && places.iter().all(|column| cell(*column).0.is_empty()) {
             continue;
@@ -113,7 +148,10 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
             let parts = match overflow {
                 TextOverflow::Wrap => wrap(&value, *width),
                 TextOverflow::Clip => vec![clip(&value, *width)],
-                TextOverflow::ClipNote => vec![clip_note(&value, *width)],
+                TextOverflow::ClipNote => match short_note {
+                    Some(short) if columns(&value) > *width => vec![clip(&shown(short), *width)],
+                    _ => vec![clip_note(&value, *width)],
+                },
             };
 
             for (number, part) in parts.iter().enumerate() {
@@ -185,7 +223,7 @@ mod tests {
 
     fn with(columns: Option<usize>, wide: bool) -> String {
         let rows: Vec<_> = ROWS.iter().map(|row| row.map(StyledCell::new).to_vec()).collect();
-        table(&HEAD, &rows, &OutputStyle { colour: false, now_ms: 0, columns }, (!wide).then_some(TaskView::FIT))
+        table(&HEAD, &rows, &[], &OutputStyle { colour: false, now_ms: 0, columns }, (!wide).then_some(TaskView::FIT))
     }
 
     #[test]
@@ -217,6 +255,23 @@ mod tests {
         assert_eq!(headings(60), "ID STATUS NAME NOTE");
         assert_eq!(headings(80), "ID STATUS DEVICE NAME NOTE");
         assert_eq!(headings(120), HEAD.join(" "));
+    }
+
+    #[test]
+    fn a_narrow_row_keeps_its_type_and_a_short_cause() {
+        let note = "closest match is attic: task type thumbnail is unknown to the device";
+        let rows = [ROWS[0], ROWS[1], [ROWS[2][0], "thumbnail", "pending", "", "2 h", "", note]];
+        let rows = rows.map(|row| row.map(StyledCell::new).to_vec());
+        let short_notes = [None, None, Some("unknown type".to_owned())];
+        let last_row = |columns| {
+            let style = OutputStyle { colour: false, now_ms: 0, columns };
+            let text = table(&HEAD, &rows, &short_notes, &style, Some(TaskView::FIT));
+            Vec::from_iter(text.lines().last().unwrap().split_whitespace().skip(1)).join(" ")
+        };
+
+        assert_eq!(last_row(Some(80)), "pending thumbnail unknown type");
+        assert_eq!(last_row(Some(240)), format!("thumbnail pending 2 h {note}"));
+        assert_eq!(last_row(None), last_row(Some(240)));
     }
 
     #[test]
