@@ -3,26 +3,29 @@
 use crate::cli::{command, finish};
 use insta::assert_snapshot;
 
-/// The names in the lists of commands of a help text.
-fn subcommands(help: &str) -> Vec<String> {
-    let list = help.lines().skip_while(|line| !["Commands:", "Everyday commands:"].contains(line));
-    let list = list.take_while(|line| !["Arguments:", "Options:"].contains(line));
-    let names = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    names.filter(|name| !["", "help"].contains(name)).map(str::to_owned).collect()
+#[tokio::test]
+async fn the_help_lists_the_verbs_and_each_has_an_example() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let overview = finish(command(dir.path(), &["--help"])).await;
+    assert_snapshot!("every_command", overview.titled_with_command(&["--help"]));
+
+    let list = overview.out.lines().skip_while(|line| *line != "Start here:").take_while(|line| *line != "Options:");
+    let verbs = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let verbs = Vec::from_iter(verbs.filter(|verb| !verb.is_empty()));
+    assert!(verbs.len() > 50, "{verbs:?}");
+    for verb in verbs {
+        let help = finish(command(dir.path(), &[verb, "--help"])).await.out;
+        assert!(help.split("Usage:").next().is_some_and(|head| head.contains("Examples:")), "{help}");
+    }
 }
 
 #[tokio::test]
-async fn every_command_has_a_help_and_every_verb_an_example() {
+async fn an_unknown_word_gets_the_short_help_and_no_tip() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut text, mut open) = (String::new(), vec![Vec::<String>::new()]);
-    while let Some(path) = open.pop() {
-        let args: Vec<_> = path.iter().map(String::as_str).chain(["--help"]).collect();
-        let said = finish(command(dir.path(), &args)).await;
-        assert!(path.len() != 1 || said.out.contains("Example"), "{path:?} has no example");
-        text += &said.titled_with_command(&args);
-        open.extend(subcommands(&said.out).into_iter().rev().map(|name| [&path[..], &[name]].concat()));
-    }
-    assert_snapshot!("every_command", text);
+    let help = finish(command(dir.path(), &["submit", "-h"])).await.out;
+    let said = finish(command(dir.path(), &["submit", "--account", "lab", "--", "true"])).await;
+
+    assert_eq!((said.code, said.err), (2, format!("{help}\nerror: `submit` has no option --account\n")));
 }
 
 #[tokio::test]

@@ -140,18 +140,16 @@ fn a_first_attempt_is_answered_with_a_line_that_works() {
         rc_rig::device::finish(shell, b"")
     };
 
-    for (typed, code) in [
-        ("submit train.sh", 7),
-        ("submit 'my train'", 2),
-        ("submit ls -1 notes train.sh --wait", 2),
-        ("submit sh 'my train'", 2),
-        ("map 'ls {}' notes", 1),
-    ] {
+    for (typed, code) in [("submit train.sh", 7), ("submit command ls -1 notes train.sh", 2), ("map 'ls {}' notes", 1)]
+    {
         let said = shell(&format!("rc-node {typed}"));
         let (_, line) =
             said.err.lines().find_map(|line| line.split_once("run: ")).unwrap_or_else(|| panic!("{said:?}"));
         assert_eq!(said.code, code, "{said:?}");
         assert!(shell(line).out.contains("meant"), "{line}");
+    }
+    for typed in ["'my train'", "ls -1 notes train.sh", "sh 'my train'"] {
+        assert!(shell(&format!("rc-node submit --wait {typed}")).out.contains("meant"), "{typed}");
     }
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -187,4 +185,29 @@ fn a_flow_is_not_blamed_for_a_mistake_after_set() {
     error: --set "=2" has no name before the `=`
       try: write --set key=value
     "#);
+}
+
+#[test]
+fn peers_shows_a_device_and_answers_guesses() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let task = node.submit(&["sleep", "600"]);
+    until("it runs", PATIENCE, || {
+        let shown = node.say(&["peers", "attic"]).out;
+        if shown.contains(&task) && shown.contains(" running  attic") { Ok(()) } else { Err(shown) }
+    });
+
+    assert_eq!(node.say(&["peers", "drain", "attic"]).code, 0);
+    let shown = node.say(&["peers", "Attic"]).out;
+    for part in ["\naccepts no work  draining", "system_commands", "127.0.0.1:", &task] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+    assert_eq!(node.json(&["peers", "attic"])["id"], node.json(&["peers", "ls"])[0]["id"]);
+
+    for (word, advice) in [("add", "rc-node invite"), ("atic", "rc-node peers attic"), ("wake", "pause, resume, drain")]
+    {
+        let said = node.say(&["peers", word]);
+        assert!(said.code == 2 && said.err.contains(advice), "{said:?}");
+    }
 }

@@ -82,7 +82,7 @@ fn payloads_that_a_type_cannot_use_are_refused() {
     let cases: &[&[&str]] = &[
         &["submit", "ehco", "-p", "n=1"],
         &["submit", "sleep", "5", "6"],
-        &["submit", "make", "test"],
+        &["submit", "thumbnail", "small"],
         &["submit", "command", "-p", "cmd=uname"],
         &["submit"],
         &["exec", "--timout", "5s", "--", "true"],

@@ -222,6 +222,6 @@ fn a_command_that_lost_work_to_its_memory_limit_has_failed() {
     --- stderr
     error: the task is not valid
       why: `sandbox.memory_limit`: 500 bytes are too few for any program; did you mean 500MB?
-      try: see `rc-node submit --help`
+      try: see `rc-node submit -h`
     ");
 }

@@ -117,7 +117,7 @@ fn a_limit_that_no_device_can_enforce_keeps_a_task_waiting_and_explain_says_whic
     --- stderr
     error: the task is not valid
       why: `sandbox.max_file_size`: 10 bytes are too few for most files; did you mean 10MB?
-      try: see `rc-node submit --help`
+      try: see `rc-node submit -h`
     ");
     // A task that asks for a permission that the owner does not grant is not placed either.
     let task = json!({"task_type": "command", "payload": payload, "sandbox": {"allow_network": true}});

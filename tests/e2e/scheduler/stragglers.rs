@@ -141,14 +141,14 @@ fn only_idempotent_tasks_are_copied() {
     --- stderr
     error: the task is not valid
       why: `speculative` may run the task twice at once, which can do harm for a `command` task; set `idempotent: true` (--idempotent) if it does not
-      try: see `rc-node submit --help`
+      try: see `rc-node submit -h`
     ");
     assert_snapshot!(node.say(&["submit", "echo", "-p", "n=1", "--speculative", "--exclusive"]), @"
     exit code 2
     --- stderr
     error: the task is not valid
       why: `speculative` cannot be combined with `exclusive`
-      try: see `rc-node submit --help`
+      try: see `rc-node submit -h`
     ");
     assert_eq!(node.json(&["ps"]).as_array().map(Vec::len), Some(0), "nothing was accepted");
     let id = node.submit(&[&command[1..], &["--idempotent"]].concat());

@@ -1,68 +1,31 @@
-//! Suggestions for a wrong command line: commands of similar tools, verbs that look alike, typing errors after `help`.
+//! Explains a command line that clap has refused. Clap's own tips compare letters only, and advise `--config` for `--on`.
+//! So an unknown word gets advice if it is a habit from another tool or a plain typing error, and else the short help.
+
+pub(crate) mod habits;
 
 use super::error::{CliError, ExitKind};
-use super::{grammar, manual};
+use super::{grammar, help, manual};
 use crate::describe::meant_line::{as_command, as_submitted_command};
+use crate::typed_line::TypedLine;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;
-use rc_node_model::task_types::built_in;
+use rc_node_base::units::parse_duration;
+use rc_node_guess::words::typed::has_shell_syntax;
 use rc_scheduler::shell_word;
 use std::error::Error as _;
 use std::ffi::OsString;
+use std::io::Write;
 use std::num::ParseIntError;
 use std::path::Path;
 
-/// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: &[(&str, &str)] = &[
-    ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
-    ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
-    ("tasks", "`rc-node ps` lists tasks"),
-    ("queue", "`rc-node ps` lists tasks"),
-    ("top", "`rc-node ps --watch` and `rc-node peers --watch` show changes"),
-    ("nodes", "`rc-node peers` lists devices"),
-    ("devices", "`rc-node peers` lists devices"),
-    ("members", "`rc-node peers` lists devices"),
-    ("cluster", "`rc-node peers` lists devices, `rc-node status` shows this one"),
-    ("up", "`rc-node start` starts a node on this device"),
-    ("daemon", "`rc-node start` starts a node on this device"),
-    ("kill", "`rc-node cancel ID` cancels a task"),
-    ("delete", "`rc-node cancel ID` cancels a task, `rc-node rm ID` removes the files of an ended one"),
-    ("info", "`rc-node show ID` shows a task, `rc-node status` this node"),
-    ("describe", "`rc-node show ID` shows a task"),
-    ("get", "`rc-node show ID` shows a task, `rc-node result ID` its result"),
-    ("log", "`rc-node logs ID` prints a task's output, and `rc-node logs --node` the node's log"),
-    ("tail", "`rc-node logs -f ID` follows a task's output"),
-    ("output", "`rc-node result ID` or `rc-node logs ID`"),
-    ("rerun", "`rc-node retry ID` retries a task"),
-    ("pause", "`rc-node policy pause` pauses this device, `rc-node peers pause DEVICE` another one"),
-    ("resume", "`rc-node policy resume` resumes this device, `rc-node peers resume DEVICE` another one"),
-    ("drain", "`rc-node peers drain DEVICE`"),
-    ("cron", "`rc-node schedule` runs tasks at certain times"),
-    ("version", "`rc-node --version`"),
-    ("update", "`rc-node help upgrading` says how to update a device"),
-    ("upgrade", "`rc-node help upgrading` says how to update a device"),
-    ("install", "a command names its software: `rc-node exec --with PACKAGE -- CMD`"),
-    ("software install", "a command names its software: `rc-node exec --all --with PACKAGE -- true`"),
-    ("software list", "`rc-node software ls`"),
-    ("software show", "`rc-node software ls ID`"),
-    ("blob rm", "a blob that no task uses is deleted by itself: `rc-node help storage`"),
-    ("flow cancel", "a flow is also a batch: `rc-node cancel ID`"),
-    ("flow retry-failed", "a flow is also a batch: `rc-node retry ID`"),
-    ("flow retry", "a flow is also a batch: `rc-node retry ID`"),
-    ("flow submit", "`rc-node flow run FILE`"),
-    ("batch run", "`rc-node batch submit FILE`"),
-    ("batch retry", "`rc-node retry ID`"),
-    ("batch wait", "`rc-node wait ID`"),
-    ("serve rollback", "`rc-node volume restore` returns to a snapshot and its revision"),
-    ("serve status", "`rc-node serve show NAME` shows a service, `rc-node service status` this device's node"),
-    ("task list", "`rc-node task types` lists task types, `rc-node ps` lists tasks"),
-    ("task ls", "`rc-node task types` lists task types, `rc-node ps` lists tasks"),
-];
-
 /// Verbs that are easily taken for each other, and how they differ.
 const LOOKALIKES: [([&str; 2], &str); 3] = [
-    (["run", "exec"], "`run` starts a node on this device; `exec` runs a command in the cluster"),
+    (
+        ["run", "exec"],
+        "`run` starts a node on this device; `exec` runs a command in the cluster, also --with image:NAME",
+    ),
     (
         ["service", "serve"],
         "`service` starts this device's node at boot; `serve` keeps a program running in the cluster",
@@ -70,24 +33,108 @@ const LOOKALIKES: [([&str; 2], &str); 3] = [
     (["sched", "schedule"], "`sched` simulates where tasks would run; `schedule` runs tasks at certain times"),
 ];
 
-/// An error with a suggestion, if there is a better one than clap's.
-pub(super) fn of(error: &clap::Error, args: impl Iterator<Item = String>) -> Option<CliError> {
-    let args: Vec<_> = args.collect();
+/// An error with a suggestion, if there is one. `args` are the words after the program's name.
+pub(super) fn of(error: &clap::Error, args: &[String]) -> Option<CliError> {
+    let grammar = grammar();
+    let line = TypedLine::read(&grammar, args);
     match error.kind() {
-        ErrorKind::InvalidSubcommand => unknown_command(error, &args).or_else(|| lookalike(error, &args)),
-        ErrorKind::UnknownArgument => {
-            lookalike(error, &args).or_else(|| unquoted(error, &args)).or_else(|| submitted_program(error, &args))
+        ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument => {
+            let word = unknown_word(error)?;
+            if line.verb_name.is_empty() && line.operand.is_some_and(|at| args[at] == "help") {
+                return Some(unknown_topic(&grammar, word));
+            }
+
+            let habit = || habits::advice(&line.verb_name, word).map(str::to_owned);
+            let hint = || habit().or_else(|| mistyped(&line, word)).or_else(|| operand_habit(&line, word));
+            let known_word = || Some(CliError::usage(unknown(&line, word), hint()?));
+            // After a program, a short flag is more likely its own than one of Slurm.
+            if word.starts_with("--") || error.kind() == ErrorKind::InvalidSubcommand {
+                known_word().or_else(|| misplaced(error, &line, args))
+            } else {
+                misplaced(error, &line, args).or_else(known_word)
+            }
         }
+        ErrorKind::InvalidValue => output_file(error, &line),
         ErrorKind::ValueValidation => number(error),
         _ => None,
     }
 }
 
-fn unknown_command(error: &clap::Error, args: &[String]) -> Option<CliError> {
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return None };
-    let before = args.iter().take_while(|arg| *arg != word).filter(|arg| !arg.starts_with('-')).last();
-    let (what, hint) = suggest(before.map_or("", String::as_str), word)?;
-    Some(CliError::usage(what, hint))
+/// Prints the verb's short help for an unknown word, and clap's message for any other mistake.
+pub(super) fn without_suggestion(error: &clap::Error, args: &[String]) -> CliError {
+    let grammar = grammar();
+    let line = TypedLine::read(&grammar, args);
+    let (text, what) = match unknown_word(error) {
+        Some(word) => (help::short(&line.verb_name) + "\n", unknown(&line, word)),
+        None => (error.to_string().replace("try '--help'", "try '-h'"), String::new()),
+    };
+
+    // If stderr is closed, there is no other place to report to.
+    drop(std::io::stderr().write_all(text.as_bytes()));
+    CliError::usage(what, "")
+}
+
+/// The word that clap does not know, if that is the error.
+fn unknown_word(error: &clap::Error) -> Option<&str> {
+    let context = match error.kind() {
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        _ => return None,
+    };
+    let ContextValue::String(word) = error.get(context)? else { return None };
+    Some(word)
+}
+
+/// Names the mistake of a word that the verb does not take.
+fn unknown(line: &TypedLine<'_>, word: &str) -> String {
+    let verb = if line.verb_name.is_empty() { "rc-node" } else { &line.verb_name };
+    if word.starts_with('-') {
+        format!("`{verb}` has no option {word}")
+    } else if line.verb.has_subcommands() {
+        format!("there is no command {:?}", format!("{} {word}", line.verb_name).trim_start())
+    } else {
+        format!("unexpected {word:?} after `{verb}`")
+    }
+}
+
+fn operand_habit(line: &TypedLine<'_>, word: &str) -> Option<String> {
+    if word.starts_with('-') { None } else { habits::advice(&line.verb_name, habits::OPERAND).map(str::to_owned) }
+}
+
+/// The flag or the verb that differs from the word by a typing error.
+fn mistyped(line: &TypedLine<'_>, word: &str) -> Option<String> {
+    let meant = match word.strip_prefix("--") {
+        Some(long) => {
+            let flags = line.verb.get_arguments().filter_map(Arg::get_long);
+            format!("--{}", nearest(long, flags.chain(["data-dir", "config", "help"]))?)
+        }
+        None => {
+            let verbs = line.verb.get_subcommands().filter(|verb| !verb.is_hide_set());
+            nearest(word, verbs.map(Command::get_name))?.to_owned()
+        }
+    };
+    Some(format!("did you mean `{meant}`?"))
+}
+
+/// The error for words that would be right after another verb, in quotes, or after `--`.
+fn misplaced(error: &clap::Error, line: &TypedLine<'_>, args: &[String]) -> Option<CliError> {
+    lookalike(error, args).or_else(|| {
+        let word = unknown_word(error)?;
+        let operands = &args[line.operand?..];
+        let follows_operand = operands.iter().skip(1).any(|operand| operand.starts_with(word));
+        if follows_operand { unquoted(line, operands, word) } else { None }
+    })
+}
+
+/// The error for `submit -o out.txt`, as for `sbatch`.
+fn output_file(error: &clap::Error, line: &TypedLine<'_>) -> Option<CliError> {
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let value = error.get(ContextKind::InvalidValue)?.to_string();
+    if !flag.starts_with("--output") || !value.contains(['.', '/', '%']) {
+        return None;
+    }
+    let hint = habits::advice(&line.verb_name, "--output")?;
+    Some(CliError::usage(format!("-o takes a format such as json, and no file such as {value:?}"), hint))
 }
 
 /// The error for a command line that makes sense with the verb's lookalike.
@@ -117,34 +164,27 @@ fn lookalike(error: &clap::Error, args: &[String]) -> Option<CliError> {
     Some(CliError::new(ExitKind::Usage, what, difference, hint.join(" ")))
 }
 
-/// The error for the times of a schedule, or the command of `map`, that were typed without quotes.
-fn unquoted(error: &clap::Error, args: &[String]) -> Option<CliError> {
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg) else { return None };
-    if let Some([_, command, ..]) =
-        args.iter().position(|arg| arg == "map").filter(|at| [0, 2].contains(at)).map(|at| &args[at..])
-        && !command.starts_with('-')
-    {
-        let hint = format!("put it in quotes: rc-node map '{command} {word}' …");
-        return Some(CliError::usage("the command of `map` must be one quoted argument", hint));
+/// The error for a `word` that belongs to the first of the `operands`: to a program, or to the times of a schedule.
+fn unquoted(line: &TypedLine<'_>, operands: &[String], word: &str) -> Option<CliError> {
+    let first = &operands[0];
+    match line.verb_name.as_str() {
+        "schedule add" if !word.starts_with('-') => Some(CliError::usage(
+            "the times of a schedule must be one quoted argument, and its command must follow `--`",
+            "rc-node schedule add NAME '0 2 * * *' -- CMD",
+        )),
+        _ if has_shell_syntax(first) || parse_duration(first).is_ok() => None,
+        "map" => {
+            let hint = format!("put it in quotes: rc-node map '{first} {word}' …");
+            Some(CliError::usage("the command of `map` must be one quoted argument", hint))
+        }
+        "submit" => {
+            let words = operands.iter().filter(|word| *word != "--wait").skip_while(|word| *word == "command");
+            let program = as_submitted_command(&Vec::from_iter(words.cloned()));
+            let hint = format!("`rc-node submit -h` lists the options\nfor a program, run: {program}");
+            Some(CliError::usage(unknown(line, word), hint))
+        }
+        _ => None,
     }
-    let is_time = !word.starts_with('-') && args.windows(2).any(|words| words == ["schedule", "add"]);
-    let hint = "rc-node schedule add NAME '0 2 * * *' -- CMD";
-    is_time.then(|| {
-        CliError::usage("the times of a schedule must be one quoted argument, and its command must follow `--`", hint)
-    })
-}
-
-/// The error for `submit ls -la`, whose options are those of a program.
-fn submitted_program(error: &clap::Error, args: &[String]) -> Option<CliError> {
-    let words = &args[args.iter().position(|arg| arg == "submit").filter(|at| [0, 2].contains(at))? + 1..];
-    let words = words.iter().filter(|word| *word != "--wait").skip_while(|word| *word == "command");
-    let words = Vec::from_iter(words.cloned());
-    let is_program =
-        words.len() > 1 && !words[0].starts_with('-') && !words[0].contains(' ') && built_in(&words[0]).is_none();
-
-    let what = format!("`submit` has no option {}", error.get(ContextKind::InvalidArg)?);
-    (is_program && error.get(ContextKind::SuggestedArg).is_none())
-        .then(|| CliError::usage(what, format!("for a program, run: {}", as_submitted_command(&words))))
 }
 
 /// The error for a wrong whole number, which clap explains in Rust's words: "0 is not in 1..=200".
@@ -177,34 +217,25 @@ pub(super) fn not_text(args: impl Iterator<Item = OsString>) -> CliError {
     )
 }
 
-/// Names the mistake in a word after another one, and what to use instead.
-fn suggest(before: &str, word: &str) -> Option<(String, String)> {
-    if before == "help" {
-        let grammar = grammar();
-        let mut topics: Vec<&str> = manual::topics().collect();
-        topics.extend(grammar.get_subcommands().map(clap::Command::get_name));
-        let hint = match nearest(word, topics) {
-            Some(meant) => format!("rc-node help {meant}"),
-            None => format!("to search the manual, run: rc-node help --search {}", shell_word(word)),
-        };
-        return Some((format!("there is no help on {word:?}"), hint));
-    }
-    // A word before it that is no command is the value of a flag.
-    let is_group = grammar().find_subcommand(before).is_some();
-    let whole = if is_group { format!("{before} {word}") } else { word.to_owned() };
-    let (_, hint) = ELSEWHERE.iter().find(|(known, _)| *known == whole)?;
-    Some((format!("there is no command \"{whole}\""), (*hint).to_owned()))
+/// The error for `rc-node help WORD`.
+fn unknown_topic(grammar: &Command, word: &str) -> CliError {
+    let mut topics: Vec<&str> = manual::topics().collect();
+    topics.extend(grammar.get_subcommands().map(Command::get_name));
+    let hint = match nearest(word, topics) {
+        Some(meant) => format!("rc-node help {meant}"),
+        None => format!("to search the manual, run: rc-node help --search {}", shell_word(word)),
+    };
+    CliError::usage(format!("there is no help on {word:?}"), hint)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     fn said(args: &[&str]) -> Option<CliError> {
         let all = std::iter::once("rc-node").chain(args.iter().copied());
         let error = grammar().try_get_matches_from(all).expect_err("no such command");
-        of(&error, args.iter().map(|arg| (*arg).to_owned()))
+        of(&error, &Vec::from_iter(args.iter().map(|arg| (*arg).to_owned())))
     }
 
     #[test]
@@ -217,6 +248,16 @@ mod tests {
             (&["submit", "--wait", "command", "uname", "-a"], "rc-node submit --wait -- uname -a"),
             (&["--data-dir", "d", "nodes"], "rc-node peers"),
             (&["flow", "cancel", "last"], "rc-node cancel ID"),
+            (&["submit", "--on", "barn", "--", "uptime"], "--only-devices"),
+            (&["submit", "--array=1-3", "job.sh"], "rc-node batch submit --array"),
+            (&["submit", "-J", "a", "job.sh"], "--name"),
+            (&["submit", "-o", "out.txt", "job.sh"], "rc-node logs"),
+            (&["submit", "fib", "--wiat"], "`--wait`"),
+            (&["submit", "ffmpeg", "-c", "copy"], "-- ffmpeg -c copy"),
+            (&["map", "gzip -k {}", "--bar", "a"], "leave it out"),
+            (&["stop", "01kakz"], "rc-node cancel ID"),
+            (&["service", "ls"], "rc-node serve ls"),
+            (&["submitt"], "`submit`"),
             (&["help", "taks"], "rc-node help task"),
             (&["help", "trobleshooting"], "rc-node help troubleshooting"),
             (&["help", "whatever"], "rc-node help --search whatever"),
@@ -226,7 +267,7 @@ mod tests {
         }
         let word = said(&["--bandwidth", "fast"]).expect("it is no number");
         assert_eq!(word.what, "invalid value 'fast' for '--bandwidth <N>'");
-        assert_eq!(said(&["submitt"]), None, "clap finds the similar command itself");
+        assert_eq!(said(&["submit", "--account", "lab"]), None, "no flag of ours does that");
     }
 
     #[test]
@@ -241,8 +282,7 @@ mod tests {
                     let Err(error) = alone.try_get_matches_from_mut(["rc-node", &format!("--{flag}={value}")]) else {
                         continue;
                     };
-                    let said =
-                        of(&error, std::iter::empty()).map_or_else(|| error.to_string(), |said| said.in_one_line());
+                    let said = number(&error).map_or_else(|| error.to_string(), |said| said.in_one_line());
                     let is_rust =
                         ["..=", "invalid digit", "target type", "float literal"].iter().any(|part| said.contains(part));
                     assert!(!is_rust, "{path:?} --{flag}={value}: {said}");
@@ -257,17 +297,5 @@ mod tests {
         let args = [b"exec".to_vec(), b"--".to_vec(), b"cat".to_vec(), b"caf\xe9".to_vec()];
         let error = not_text(args.into_iter().map(OsString::from_vec));
         assert_eq!((error.what.as_str(), error.exit), (r#"not UTF-8 text: argument 4, "caf\xE9""#, ExitKind::Usage));
-    }
-
-    #[test]
-    fn no_command_is_listed_as_missing() {
-        let cli = crate::command::CliArgs::command();
-        for (known, _) in ELSEWHERE {
-            let mut found = Some(&cli);
-            for word in known.split(' ') {
-                found = found.and_then(|command| command.find_subcommand(word));
-            }
-            assert!(found.is_none(), "{known}");
-        }
     }
 }

@@ -35,8 +35,9 @@ use more_work::{flow, forward, schedule, serve, template};
 use other::{autostart, completions, events, metrics, notify, run, stats};
 use rc_node_config::SettingsLayer;
 use rc_node_manual::ManualText;
+pub(super) use shared::line::first_word::settle as settle_first_word;
 use shared::line::lost_originals::LossReport;
-use shared::line::{flag_expansion, inside_task, name_lists, view_use, with_sudo};
+use shared::line::{first_word, flag_expansion, inside_task, name_lists, view_use, with_sudo};
 use shared::local_node::node_control;
 use start_here::{exec, map, peers, setup, submit};
 use std::future::Future;
@@ -58,8 +59,7 @@ Examples:
   rc-node exec --here -- make test
   rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
 
-`rc-node help COMMAND` shows the options of a command. Those of a node, such as --allow and --name, are in \
-`rc-node help run`; they also work without `run`.
+`rc-node COMMAND -h` explains a command. A node's options are in `rc-node help run`.
 Exit codes: 0 ok, 1 failed, 2 invalid arguments, 3 not found, 4 not allowed, 5 no node runs here, \
 6 not ended yet, 7 accepted but no suitable device now, 8 ambiguous id, 9 some tasks failed.
 Settings come from flags, then RC_NODE_* variables, then the config file, then defaults."
@@ -136,13 +136,17 @@ pub(super) enum CliVerb {
     /// Submit a task or a command, and print its id
     #[command(after_help = "\
 Examples:
+  rc-node submit python3 hello.py
+  rc-node submit --wait --here make test
+  rc-node submit --with ffmpeg ffmpeg -i a.avi a.mp4
+  rc-node submit 'du -sh . | cut -f1'
   rc-node submit echo hello --wait
   rc-node submit python_eval '6*7' --wait
-  rc-node submit --wait -- uname -a
-  rc-node submit 'du -sh . | cut -f1'
   rc-node submit --file task.json --priority high
   echo '{\"duration\":5}' | rc-node submit sleep --payload -
-A single word is a task type. A command also takes -i, -t, -T, --all and --no-backup, as for `exec`. With --wait, \
+Everything after a program's name belongs to the program. If it names a file of this directory, --here is implied, \
+unless the program follows --. A single word is a task type; for a program, write `-- uptime`. \
+A command also takes -i, -t, -T, --all and --no-backup, as for `exec`. With --wait, \
 `submit` shows a command's output, writes its files and exits with its code; with --json, it only prints the result.
 Exits with 7 if the task is accepted but no device is suitable now; \
 it starts when a device becomes available.")]
@@ -155,7 +159,7 @@ it starts when a device becomes available.")]
     Map(Box<MapArgs>),
     /// Run a command for each new file in a directory
     Watch(Box<WatchArgs>),
-    /// List the cluster's devices; pause, drain or remove one
+    /// List the cluster's devices; show, pause, drain or remove one
     Peers(PeersArgs),
     /// Control when this device accepts work
     Policy(PolicyArgs),
@@ -289,17 +293,21 @@ pub(super) fn dispatch(
     if run.layer != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
         return Err(CliError::usage(
             "an option of `run` stands before another command",
-            "put options after the command; `rc-node COMMAND --help` lists them",
+            "put options after the command; `rc-node COMMAND -h` lists them",
         ));
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
-    if let Some(CliVerb::Submit(args) | CliVerb::Plan(args)) = &mut verb {
-        crate::describe::submit_line::interpret(args, std::env::args_os())?;
-    }
 
     let paths = NodePaths::of(&global, launcher);
     let paths = paths.map(|paths| paths.with_software(flag_expansion::SOFTWARE));
     verb.iter().zip(&paths).try_for_each(|(verb, paths)| with_sudo::check(verb, paths))?;
+    if let (Some(CliVerb::Exec(args)), Ok(paths)) = (&verb, &paths)
+        && let Some(error) = block_on(Box::pin(first_word::device_instead_of_program(paths, args).map(Ok)))?
+    {
+        error.print();
+        return Ok(crate::deliver::hints::NOT_FOUND);
+    }
+
     let _attendance =
         verb.as_mut().zip(paths.as_ref().ok()).map(|(verb, paths)| ViewAttendance::begin(view_use::of(verb, paths)));
     let mut permissions = &[][..];
@@ -425,7 +433,7 @@ fn block(verb: impl Future<Output = Result<u8, CliError>>) -> Result<u8, CliErro
 }
 
 /// Takes a pointer, because the runtime's code would be compiled again for each verb.
-fn block_on(verb: Pin<Box<dyn Future<Output = Result<u8, CliError>> + '_>>) -> Result<u8, CliError> {
+fn block_on<T>(verb: Pin<Box<dyn Future<Output = Result<T, CliError>> + '_>>) -> Result<T, CliError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| no_runtime(&error))?;
     runtime.block_on(verb)

@@ -28,6 +28,7 @@ mod session;
 mod software;
 mod spelling;
 mod submit;
+mod typed_line;
 
 #[doc(hidden)]
 pub use describe::submit_line::fuzz_submit_line;
@@ -56,7 +57,7 @@ pub fn run_with(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> 
     }
     let done = match manual::asked_for(std::env::args_os().skip(1)) {
         Some(request) => manual::print(&request, pages),
-        None => parse(pages).and_then(|cli| command::dispatch(cli, launcher, pages)),
+        None => parse(launcher, pages).and_then(|cli| command::dispatch(cli, launcher, pages)),
     };
     exit_code(done)
 }
@@ -79,25 +80,24 @@ fn exit_code(done: Result<u8, CliError>) -> ExitCode {
     }
 }
 
-/// Reads the command line. Prints help and mistakes, and ends the program after them.
-fn parse(pages: &dyn ManualText) -> Result<command::CliArgs, CliError> {
-    if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
-        return Ok(frequent.into());
-    }
+/// Reads the command line. Help that the user has asked for is printed, and comes back as an error without a text.
+fn parse(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> Result<command::CliArgs, CliError> {
+    let line = Vec::from_iter(std::env::args_os());
+    let parsed = command::FrequentCliArgs::try_parse_from(&line).map(Into::into).or_else(|_| {
+        grammar().try_get_matches_from(&line).and_then(|matches| command::CliArgs::from_arg_matches(&matches))
+    });
+    let error = match command::settle_first_word(&line, parsed, launcher)? {
+        Ok(cli) => return Ok(cli),
+        Err(error) => error,
+    };
 
-    let parsed = manual::with_overview(grammar(), pages).try_get_matches();
-    match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
-        Ok(cli) => Ok(cli),
-        Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),
-        Err(error) => {
-            match advice::of(&error, std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned())) {
-                Some(advice) => Err(advice),
-                None if error.use_stderr() => error.exit(),
-                None if error.kind() == ErrorKind::DisplayVersion => Err(help_printed(&error.to_string())),
-                None => Err(help_printed(&help::text(pages))),
-            }
-        }
-    }
+    let words = Vec::from_iter(line.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    Err(match error.kind() {
+        ErrorKind::InvalidUtf8 => advice::not_text(line.into_iter().skip(1)),
+        ErrorKind::DisplayVersion => help_printed(&error.to_string()),
+        ErrorKind::DisplayHelp => help_printed(&help::text(&words, pages)),
+        _ => advice::of(&error, &words).unwrap_or_else(|| advice::without_suggestion(&error, &words)),
+    })
 }
 
 /// Prints help or the version, which the user asked for. The result says that all is well, or that writing failed.

@@ -128,21 +128,38 @@ pub(super) fn verbs_by_purpose(command: &Command) -> Vec<(&'static str, Vec<&Com
     groups
 }
 
-/// The command line with its overview: the verbs by purpose, and the manual's topics in the long help. The options of a
-/// node are left to the help of `run`.
-pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command {
+/// The first clauses of a description that fit into `room`; the whole of it if none does.
+fn first_clauses(about: &str, room: usize) -> &str {
+    if about.len() <= room {
+        return about;
+    }
+    let ends = [": ", "; ", ", ", " ("].iter().flat_map(|mark| about.match_indices(mark)).map(|(at, _)| at);
+    &about[..ends.filter(|end| *end <= room).max().unwrap_or(about.len())]
+}
+
+/// The command line with a list of its verbs by purpose. The options of a node are left to the help of `run`.
+pub(super) fn with_verbs(command: Command) -> Command {
+    const INDENT: usize = 15;
+
     let columns = OutputStyle::of_stdout().columns.unwrap_or(HELP_COLUMNS_MAX).min(HELP_COLUMNS_MAX);
     let mut verbs = String::new();
     for (purpose, group) in verbs_by_purpose(&command) {
         let row = |verb: &&Command| {
             let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
-            prose(&format!("  {:11}  {about}\n", verb.get_name()), columns, 15)
+            let about = first_clauses(&about, columns.saturating_sub(INDENT));
+            prose(&format!("  {:11}  {about}\n", verb.get_name()), columns, INDENT)
         };
-        verbs += &format!("{purpose}:\n{}\n", group.iter().map(row).collect::<String>());
+        verbs += &format!("\n{purpose}:\n{}", group.iter().map(row).collect::<String>());
     }
 
-    let template =
-        format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{verbs}Options:\n{{options}}{{after-help}}");
+    let template = format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{verbs}\nOptions:\n{{options}}{{after-help}}");
+    let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
+    command.help_template(template).long_about(None).after_help(format!("{help}\n`rc-node help` lists the manual."))
+}
+
+/// The same with the topics of the manual.
+pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let mut long = format!("{help}\n\nManual: rc-node help TOPIC, or rc-node help --search WORDS");
     let width = topics().map(str::len).max().unwrap_or(0);
@@ -151,6 +168,6 @@ pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command 
         long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, text.title(page))));
     }
 
-    let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
-    command.help_template(template).after_long_help(long)
+    let about = command.get_long_about().cloned().unwrap_or_default();
+    with_verbs(command).long_about(about).after_long_help(long)
 }

@@ -70,7 +70,7 @@ pub(crate) struct CommandFlags {
     #[arg(long, value_name = "DIR", help_heading = "Files of a command")]
     pub(crate) cwd: Option<String>,
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
-    #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
+    #[arg(short, long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
     pub(crate) env: Vec<String>,
     /// Set the variables of this file, which has lines of NAME=VALUE, e.g. .env; --env overrides them; may be repeated
     #[arg(long = "env-file", value_name = "FILE", help_heading = "Files of a command")]

@@ -95,6 +95,9 @@ pub(crate) struct PsArgs {
     /// Show at most N, up to 1000
     #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub(crate) limit: u32,
+    /// Changes nothing: unlike `docker ps`, the list always has the ended tasks, too
+    #[arg(id = "all", short = 'a', short_alias = 'A', long = "all", hide = true)]
+    _all: bool,
     /// Refresh the list when something changes, until Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
@@ -171,13 +174,13 @@ pub(crate) struct CancelArgs {
     pub(crate) output: OutputArgs,
 }
 
-#[derive(Args, Debug, Default)]
+#[derive(Args, Debug, Default, Clone)]
 pub(crate) struct SubmitArgs {
-    /// The task type, unless --file names it: echo, sleep, system_info, python_eval, command, …; `rc-node task types`
-    /// lists all. Or a quoted line for the shell
-    #[arg(value_name = "TYPE|LINE")]
+    /// A program, a quoted line for the shell, or a task type such as echo, sleep or python_eval; `rc-node task types`
+    /// lists the types
+    #[arg(value_name = "PROGRAM|TYPE")]
     pub(crate) task_type: Option<String>,
-    /// The task's input: the main field of a built-in type, fields as KEY=VALUE, or a JSON object
+    /// The program's arguments, or the task's input: the main field of a built-in type, KEY=VALUE, or a JSON object
     #[arg(value_name = "WORDS")]
     pub(crate) words: Vec<String>,
     /// A program and its arguments, as for `exec`
@@ -215,6 +218,9 @@ pub(crate) struct SubmitArgs {
     pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) exec: ExecOnlyFlags,
+    /// The program in `argv` was typed without `--`.
+    #[arg(skip)]
+    pub(crate) has_no_dashes: bool,
 }
 
 impl SubmitArgs {
@@ -229,7 +235,7 @@ impl SubmitArgs {
 const ONLY_WHEN_QUEUED: [&str; 5] = ["after", "blobs", "ack", "output", "json"];
 
 /// The flags of [`ExecArgs`] that `submit` takes only with a program. The help of `exec` describes them.
-#[derive(Args, Debug, Default, PartialEq, Eq)]
+#[derive(Args, Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct ExecOnlyFlags {
     #[arg(short, long, hide = true, conflicts_with = "wait")]
     pub(crate) detach: bool,

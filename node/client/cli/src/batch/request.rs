@@ -142,7 +142,7 @@ impl<'a> BatchInput<'a> {
             }
         };
 
-        let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
+        let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit -h`");
         BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
         let flags = TaskFlags { name: None, ..args.task.clone() };
         // The other sources have the flag in their commands already.
@@ -385,7 +385,7 @@ impl<'a> BatchInput<'a> {
         let index = |error: &InvalidRequest| error.field.strip_prefix("tasks[")?.split_once(']')?.0.parse().ok();
         let batch = parse_batch(bytes).map_err(|error| match index(&error) {
             Some(index) => at(error, index),
-            None => CliError::usage(error.to_string(), "see `rc-node batch submit --help`"),
+            None => CliError::usage(error.to_string(), "see `rc-node batch submit -h`"),
         })?;
         for (index, task) in batch.tasks.into_iter().enumerate() {
             task.into_task(&unseen_device).map_err(|error| at(error, index))?;

@@ -1,7 +1,11 @@
-//! Suggests the line that a user meant who gave `submit` a program or an unknown task type.
+//! The line that a user meant who gave `submit` a program without `--`, a device, or an unknown task type.
 
+use crate::args::SubmitArgs;
 use rc_node_base::suggest::nearest;
+use rc_node_client::describe::guess::named_files;
+use rc_node_client::describe::software_lists::find_program;
 use rc_node_guess::words::typed::interpreter;
+use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::shell_word;
 use std::io::Read;
@@ -17,7 +21,7 @@ pub(crate) fn instead_of_type(typed: &str) -> String {
 
 /// The line that was probably meant by `submit` with words that its task type cannot take.
 pub(crate) fn instead_of_words(task_type: &str, input: &[String]) -> String {
-    if task_type.contains(' ') && !Path::new(task_type).is_file() {
+    if task_type.contains([' ', '=']) && !Path::new(task_type).is_file() {
         return format!(
             "quote the whole line: rc-node submit {}",
             shell_word(&format!("{task_type} {}", quoted(input)))
@@ -34,7 +38,53 @@ pub(crate) fn instead_of_words(task_type: &str, input: &[String]) -> String {
     }
 
     let program = as_submitted_command(&[&[task_type.to_owned()], input].concat());
-    format!("for a program, run: {program}\nfor a task type, write its fields as KEY=VALUE")
+    let software = match find_program(task_type) {
+        Some(_) => "",
+        None => "\nthis shell has no such program; --with PACKAGE or --with image:NAME installs one",
+    };
+    format!("for a task type, write its fields as KEY=VALUE\nfor a program, run: {program}{software}")
+}
+
+/// The line for a command that was typed after the name of its device, as for `ssh` or `kubectl exec`.
+pub(crate) fn on_device(verb: &str, device: &str, command: &[String]) -> String {
+    let command = match command {
+        [dashes, rest @ ..] if dashes == "--" => rest,
+        _ => command,
+    };
+    let start = format!("{verb} --only-devices {}", shell_word(device));
+    if command.is_empty() { format!("rc-node {start} -- CMD") } else { command_line(&start, command) }
+}
+
+/// Lets a program that was typed without `--` find the files that its words name, as it would under `sbatch`. Returns a
+/// notice if that sends files.
+pub(crate) fn with_local_files(words: &[String], args: &mut SubmitArgs) -> Option<String> {
+    args.argv = words.to_vec();
+    if is_local_program(&words[0]) {
+        let (interpreter, prefix) = launcher(Path::new(&words[0]));
+        args.argv[0].insert_str(0, prefix);
+        args.argv.splice(..0, interpreter);
+    }
+
+    let flags = &mut args.files;
+    if flags.here || flags.project || flags.cwd.is_some() || !flags.ins.is_empty() || !flags.data.is_empty() {
+        return None;
+    }
+    let named = named_files(&CommandPayload::of_argv(args.argv.clone()), Path::new(""));
+    let first = named.first()?.display().to_string();
+
+    let home = std::env::home_dir().and_then(|home| home.canonicalize().ok());
+    if home.is_some() && home == Path::new(".").canonicalize().ok() {
+        flags.ins.extend(named.into_iter().map(Into::into));
+        return Some(format!("the command names {first}; of your home directory, only named files go along (--in)"));
+    }
+    flags.here = true;
+    Some(format!("the command names {first}, so this directory goes along (--here)"))
+}
+
+/// Whether a first word is a file below this directory. As in a shell, a bare name prefers a program of the `PATH`.
+fn is_local_program(word: &str) -> bool {
+    let path = Path::new(word);
+    path.is_relative() && path.is_file() && (word.contains('/') || find_program(word).is_none())
 }
 
 /// The `submit` for a program and its arguments that were typed without `--`.
@@ -60,20 +110,24 @@ fn command_line(verb: &str, words: &[String]) -> String {
     let start = if names_file { format!("rc-node {verb} --here --") } else { format!("rc-node {verb} --") };
     let line = quoted(words);
     match words {
-        [file, ..] if Path::new(file).is_file() => format!("{start} {}{line}", launcher(Path::new(file))),
+        [file, ..] if Path::new(file).is_file() => {
+            let (interpreter, prefix) = launcher(Path::new(file));
+            let interpreter: String = interpreter.iter().map(|word| shell_word(word) + " ").collect();
+            format!("{start} {interpreter}{prefix}{line}")
+        }
         [script] if *script != line => format!("{start} sh -c {line}"),
         _ => format!("{start} {line}"),
     }
 }
 
-/// The text before a file's name that starts the file. Only this suggestion goes by the ending of a name.
-fn launcher(file: &Path) -> String {
+/// The words of the interpreter that starts a file, and the prefix that its name needs if it starts by itself.
+fn launcher(file: &Path) -> (Vec<String>, &'static str) {
     let mut head = Vec::new();
     drop(std::fs::File::open(file).and_then(|file| file.take(128).read_to_end(&mut head)));
     let head = String::from_utf8_lossy(&head);
     match interpreter(&head, file.extension().and_then(|it| it.to_str())) {
-        Some(words) => words.split_whitespace().map(|word| shell_word(word) + " ").collect(),
-        None if file.components().count() == 1 => "./".to_owned(),
-        None => String::new(),
+        Some(words) => (words.split_whitespace().map(str::to_owned).collect(), ""),
+        None if file.components().count() == 1 => (Vec::new(), "./"),
+        None => (Vec::new(), ""),
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn check_at(task: TaskRequest, index: Option<usize>) -> Result<rc_sch
 fn invalid(error: &InvalidRequest, task_type: &str) -> CliError {
     let hint = match example(task_type) {
         Some(example) if error.field.ends_with("payload") => format!("e.g. {example}"),
-        _ => "see `rc-node submit --help`".to_owned(),
+        _ => "see `rc-node submit -h`".to_owned(),
     };
     CliError::new(ExitKind::Usage, "the task is not valid", error.to_string(), hint)
 }

@@ -1,12 +1,15 @@
-//! Decides what the words of `submit` and `plan` mean: a task type with its input, or a program. The devices' types and
-//! programs play no part, so a line means the same in every cluster.
+//! Decides what the words of `submit` and `plan` mean: a task type with its input, or a program. Knows nothing
+//! of the devices; `first_word` asks them about the lines that the words alone leave open.
 
 #[cfg(test)]
 mod tests;
 
+use super::key_values::pair;
 use super::meant_line;
+use crate::advice::habits;
 use crate::args::{ExecOnlyFlags, SubmitArgs};
 use crate::error::CliError;
+use crate::typed_line::TypedLine;
 use rc_node_base::units::parse_duration;
 use rc_node_guess::words::typed::has_shell_syntax;
 use rc_node_model::command::payload::CommandPayload;
@@ -15,11 +18,13 @@ use serde_json::{Map, Value};
 use std::ffi::OsString;
 use std::mem::take;
 use std::path::Path;
+use std::sync::LazyLock;
 
 /// Leaves either a task type with its input in `param` and `payload`, or a program in `argv`. `line` has the words as
 /// they were typed.
 pub(crate) fn interpret(args: &mut SubmitArgs, line: impl Iterator<Item = OsString>) -> Result<(), CliError> {
     check_wait(args, line)?;
+    check_slurm_flags(args)?;
 
     let begins_after_dashes = args.task_type.is_none();
     let mut words = Vec::from_iter(args.task_type.take());
@@ -42,6 +47,50 @@ pub(crate) fn interpret(args: &mut SubmitArgs, line: impl Iterator<Item = OsStri
     check_flags(args)
 }
 
+/// Whether the line makes sense as clap has read it. If not, its first word may be a program that lacks its `--`.
+pub(crate) fn is_complete(args: &SubmitArgs, line: &[OsString]) -> bool {
+    let mut args = args.clone();
+    if interpret(&mut args, line.iter().cloned()).is_err() {
+        return false;
+    }
+
+    let Some(task_type) = &args.task_type else { return true };
+    let has_fields = args.param.iter().all(|param| pair("-p", param).is_ok());
+    is_type_name(task_type) && has_fields && !has_command_flags(&args)
+}
+
+/// Whether a first word could be a program. Flags after a built-in type are ours, and a time is a misplaced value.
+pub(crate) fn may_be_program(word: &str) -> bool {
+    let is_plain = !word.is_empty() && !has_shell_syntax(word) && !word.contains(['=', '{']) && !is_time(word);
+    built_in(word).is_none() && (is_plain || Path::new(word).is_file())
+}
+
+/// The word of `submit -- uptime`, which may be a program as well as a task type.
+pub(crate) fn sole_word_after_dashes(args: &SubmitArgs) -> Option<String> {
+    let [word] = &args.argv[..] else { return None };
+    let is_open = args.task_type.is_none() && !has_payload(args) && built_in(word).is_none();
+    is_open.then(|| word.clone())
+}
+
+/// Whether a word is a duration, also as Slurm writes it: `1-12:00:00`.
+fn is_time(word: &str) -> bool {
+    parse_duration(word).is_ok() || word.chars().all(|c| c.is_ascii_digit() || ":-".contains(c))
+}
+
+/// Refuses `-t 10` and `-p gpu` with the flags that do here what these do for `sbatch`.
+fn check_slurm_flags(args: &SubmitArgs) -> Result<(), CliError> {
+    let has_program = !args.words.is_empty() || !args.argv.is_empty();
+    let first_word = args.task_type.as_deref();
+    let (flag, meaning) = if args.exec.terminal && args.files.script.is_none() && first_word.is_some_and(is_time) {
+        ("-t", "-t takes no value: it gives a command a terminal")
+    } else if args.param.iter().any(|param| !param.contains('=')) && first_word.map_or(has_program, may_be_program) {
+        ("-p", "-p takes KEY=VALUE: it sets a field for a task type")
+    } else {
+        return Ok(());
+    };
+    Err(CliError::usage(meaning, habits::advice("submit", flag).unwrap_or_default()))
+}
+
 /// Refuses `--wait 30s`, whose time would become a part of the task.
 fn check_wait(args: &SubmitArgs, line: impl Iterator<Item = OsString>) -> Result<(), CliError> {
     let next = line.take_while(|word| word != "--").skip_while(|word| word != "--wait").nth(1);
@@ -62,8 +111,11 @@ const fn has_payload(args: &SubmitArgs) -> bool {
 /// Whether the words after `--` are a program. A single word is a task type, unless no type could be meant.
 fn is_program(args: &SubmitArgs, words: &[String]) -> bool {
     let [word] = words else { return true };
-    let has_command_flags = args.files.is_given() || args.files.project || args.exec != ExecOnlyFlags::default();
-    !is_type_name(word) || (has_command_flags && !has_payload(args) && word != CommandPayload::TASK_TYPE)
+    !is_type_name(word) || (has_command_flags(args) && !has_payload(args) && word != CommandPayload::TASK_TYPE)
+}
+
+fn has_command_flags(args: &SubmitArgs) -> bool {
+    args.files.is_given() || args.files.project || args.exec != ExecOnlyFlags::default()
 }
 
 /// Whether a word needs a shell, and is neither JSON nor the name of a file.
@@ -159,7 +211,14 @@ pub(crate) fn program_as_payload(args: &mut SubmitArgs) {
 
 /// Fuzz target: reads each line as a word of `submit`.
 pub fn fuzz_submit_line(bytes: &[u8]) {
+    static GRAMMAR: LazyLock<clap::Command> = LazyLock::new(crate::grammar);
+
     let text = String::from_utf8_lossy(bytes);
+    let line = Vec::from_iter(["submit"].into_iter().chain(text.lines()).map(str::to_owned));
+    if let Some(at) = TypedLine::read(&GRAMMAR, &line).operand {
+        assert!(!line[at].starts_with('-'), "a flag is taken for a program");
+    }
+
     let mut words = text.lines().map(str::to_owned);
     let mut before_dashes = Vec::from_iter(words.by_ref().take_while(|word| word != "--")).into_iter();
     let task_type = before_dashes.next();

@@ -84,12 +84,7 @@ fn shown(printed: Result<(), CliError>) -> Result<u8, CliError> {
 async fn add(paths: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliError> {
     kept_folder::add_volume(&mut args.files, &args.schedule)?;
     let invalid = |error: InvalidRequest| {
-        CliError::new(
-            ExitKind::Usage,
-            "the schedule is not valid",
-            error.to_string(),
-            "see `rc-node schedule add --help`",
-        )
+        CliError::new(ExitKind::Usage, "the schedule is not valid", error.to_string(), "see `rc-node schedule add -h`")
     };
 
     if args.task.idempotency_key.is_some() {

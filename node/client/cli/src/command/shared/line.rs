@@ -1,5 +1,6 @@
 //! The steps that `dispatch` takes before or after any verb.
 
+pub(crate) mod first_word;
 pub(crate) mod flag_expansion;
 pub(crate) mod inside_task;
 pub(crate) mod lost_originals;

@@ -3,10 +3,15 @@
 use super::*;
 use clap::{Args, Command, FromArgMatches};
 
-/// The task type with its input, the program, or the error. Commas separate the words of `line`.
-fn meaning(line: &str) -> String {
+/// Commas separate the words of `line`.
+fn parsed(line: &str) -> SubmitArgs {
     let grammar = SubmitArgs::augment_args(Command::new("submit").no_binary_name(true));
-    let mut args = SubmitArgs::from_arg_matches(&grammar.try_get_matches_from(line.split(',')).unwrap()).unwrap();
+    SubmitArgs::from_arg_matches(&grammar.try_get_matches_from(line.split(',')).unwrap()).unwrap()
+}
+
+/// The task type with its input, the program, or the error.
+fn meaning(line: &str) -> String {
+    let mut args = parsed(line);
 
     match interpret(&mut args, line.split(',').map(OsString::from)) {
         Err(error) => error.in_one_line(),
@@ -77,7 +82,26 @@ fn an_unclear_line_is_refused() {
         ("make,test", "rc-node submit --wait -- make test"),
         ("--file,a.json,ls -l", "need a task type"),
         ("echo,--all", "need a program"),
+        ("-t,10:00,job.sh", "--timeout"),
+        ("-p,gpu,job.sh", "--tag"),
     ] {
         assert!(meaning(line).contains(expected), "{line}: {}", meaning(line));
+    }
+}
+
+#[test]
+fn only_a_refused_line_may_be_read_as_a_program() {
+    let is_kept = |line: &str| is_complete(&parsed(line), &Vec::from_iter(line.split(',').map(OsString::from)));
+
+    for line in
+        ["uptime", "make,CC=gcc,--wait", "sort,-o,json", "fib,-p,n=1", "fib,--,n=1", "ls -l,--wait", "a,--script,s"]
+    {
+        assert!(is_kept(line), "{line}");
+    }
+    for line in ["make,test", "./job.sh", "mkdir,-p,out", "ls,-d", "--here,make", "bash,-e,job.sh"] {
+        assert!(!is_kept(line), "{line}");
+    }
+    for word in ["echo", "command", "30s", "1:00:00", "A=1", "ls -l", "{}", ""] {
+        assert!(!may_be_program(word), "{word}");
     }
 }

@@ -15,7 +15,7 @@ use crate::submit::send;
 use std::ops::ControlFlow;
 
 pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, CliError> {
-    if args.wait.is_none() && args.argv.last().is_some_and(|word| word == "--wait") {
+    if args.wait.is_none() && !args.has_no_dashes && args.argv.last().is_some_and(|word| word == "--wait") {
         reporter(args).notice("rc-node: the program gets this --wait; to wait for it, write --wait before --");
     }
 
