@@ -155,11 +155,14 @@ pub(crate) struct StatusArgs {
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(
-    after_help = "Examples:\n  rc-node peers\n  rc-node peers -o wide\n  rc-node peers pause attic 2h\n  rc-node peers drain attic"
+    after_help = "Examples:\n  rc-node peers\n  rc-node peers -o wide\n  rc-node peers attic\n  rc-node peers pause attic 2h\n  rc-node peers drain attic"
 )]
 pub(crate) struct PeersArgs {
     #[command(subcommand)]
     pub(crate) verb: Option<PeersVerb>,
+    /// Show this device: its name, its id, or the first characters of its id; `ls` lists all, as without it
+    #[arg(value_name = "DEVICE")]
+    pub(crate) device: Vec<String>,
     /// Refresh the list when something changes, until Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,

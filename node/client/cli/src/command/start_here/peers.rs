@@ -1,5 +1,8 @@
-//! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
+//! `peers`: lists the cluster's devices, and shows, pauses, drains or removes one of them.
 
+mod device;
+
+use crate::advice::habits;
 use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
 use crate::catalog::breakage;
 use crate::client::ApiClient;
@@ -25,14 +28,29 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const TROUBLES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
+    let chosen = chosen_device(&args.device)?;
     let mut session = NodeSession::daemon(paths).await?;
     match args.verb {
         None if args.watch => {
+            let only_id = match &chosen {
+                Some(text) => Some(device::find(&session.client.call(PEERS.call()).await?, text)?.id.clone()),
+                None => None,
+            };
+
             let events = EventsQuery { kind: Some(LIST_EVENTS.to_owned()), ..EventsQuery::default() };
             let plan = RefreshPlan { events, every: REFRESH_INTERVAL, changes: &watched_fields };
             // `None`: there is no note below the table.
-            let fetch = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
+            let fetch = async |client: &mut ApiClient| {
+                let mut peers = client.call(PEERS.call()).await?;
+                peers.retain(|peer| only_id.as_ref().is_none_or(|id| *id == peer.id));
+                Ok((peers, None))
+            };
             screen::watch(&mut session.client, args.output.output, plan, fetch).await?;
+            Ok(ExitKind::Ok.code())
+        }
+        None if let Some(text) = &chosen => {
+            let peers = session.client.call(PEERS.call()).await?;
+            device::show(&mut session.client, device::find(&peers, text)?, args.output.output).await?;
             Ok(ExitKind::Ok.code())
         }
         None => {
@@ -57,6 +75,18 @@ pub(crate) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         Some(PeersVerb::Approve(change)) => members::approve(&mut session, &change).await,
         Some(PeersVerb::Role { change, role }) => members::role(&mut session, &change, role).await,
         Some(PeersVerb::Forget(args)) => forget(&mut session, &args.device, args.output.output).await,
+    }
+}
+
+/// The device that the words after `peers` name; `None` for the whole list.
+fn chosen_device(words: &[String]) -> Result<Option<String>, CliError> {
+    match words {
+        [] => Ok(None),
+        [word] if word == "ls" || word == "list" => Ok(None),
+        [word, ..] if let Some(advice) = habits::advice("peers", word) => {
+            Err(CliError::usage(format!("there is no command \"peers {word}\""), advice))
+        }
+        _ => Ok(Some(words.join(" "))),
     }
 }
 
