@@ -67,6 +67,7 @@ const fn fixed_words(kind: &ReasonKind) -> Option<&'static str> {
         ReasonKind::SubmitOnly => "submit-only device",
         ReasonKind::WorkerOnly => "worker-only device",
         ReasonKind::TypeUnknown { .. } => "unknown type",
+        ReasonKind::WorkerStopped { .. } => "worker stopped",
         ReasonKind::TypeNotAllowed { .. } => "not allowed",
         ReasonKind::TypeNotBuilt { .. } | ReasonKind::TypeNotPossible { .. } => "unsupported type",
         ReasonKind::NeedsNewerVersion | ReasonKind::LacksCapabilities { .. } => "rc-node too old",
