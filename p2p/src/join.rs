@@ -24,7 +24,7 @@ use crate::paths::LocalPaths;
 use crate::{
     discovery::{
         addresses::{self, Loopback},
-        multicast::{Announcement, MulticastPlan, MulticastReport, MulticastTasks},
+        multicast::{MulticastAnnouncement, MulticastPlan, MulticastReport, MulticastTasks},
     },
     interfaces,
     membership::{JoinCredentials, words},
@@ -113,7 +113,7 @@ impl SearchQueue {
     /// Adds a device that multicast DNS has found. If the inviter is known, all other devices are ignored.
     fn add_discovered(&mut self, report: MulticastReport, inviter: Option<PeerId>) {
         let (MulticastReport::Answer(announcement, _) | MulticastReport::Services(announcement)) = report;
-        let Announcement { peer, addresses: mut announced } = announcement;
+        let MulticastAnnouncement { peer, addresses: mut announced } = announcement;
         if inviter.is_some_and(|inviter| inviter != peer) {
             return;
         }

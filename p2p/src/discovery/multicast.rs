@@ -35,7 +35,7 @@ const REPORTS_MAX: usize = 64;
 
 /// The addresses that a peer has announced.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Announcement {
+pub(crate) struct MulticastAnnouncement {
     pub(crate) peer: PeerId,
     pub(crate) addresses: Vec<Multiaddr>,
 }
@@ -43,9 +43,9 @@ pub(crate) struct Announcement {
 /// News from one of the [`MulticastTasks`].
 pub(crate) enum MulticastReport {
     /// An answer in libp2p's format, which is valid for the given time.
-    Answer(Announcement, Duration),
+    Answer(MulticastAnnouncement, Duration),
     /// All current addresses of a peer's DNS-SD services. The list is empty if the services are gone.
-    Services(Announcement),
+    Services(MulticastAnnouncement),
 }
 
 /// The tasks that carry out a [`MulticastPlan`]. They end when this is dropped.

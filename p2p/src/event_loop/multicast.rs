@@ -13,7 +13,9 @@ use super::EventLoop;
 use crate::discovery::{
     MdnsSuppression,
     addresses::{self, Loopback},
-    multicast::{Announcement, Libp2pFamilies, MulticastPlan, MulticastReport, MulticastTasks, is_mdns_port_taken},
+    multicast::{
+        Libp2pFamilies, MulticastAnnouncement, MulticastPlan, MulticastReport, MulticastTasks, is_mdns_port_taken,
+    },
     protocols,
 };
 use crate::event::NetworkEvent;
@@ -90,11 +92,11 @@ impl EventLoop {
         }
 
         let (peer, new_addresses) = match report {
-            MulticastReport::Answer(Announcement { peer, mut addresses }, ttl) => {
+            MulticastReport::Answer(MulticastAnnouncement { peer, mut addresses }, ttl) => {
                 addresses.retain(|address| state.answers.insert(peer, address, now.checked_add(ttl), now));
                 (peer, addresses)
             }
-            MulticastReport::Services(Announcement { peer, mut addresses }) => {
+            MulticastReport::Services(MulticastAnnouncement { peer, mut addresses }) => {
                 state.services.retain(&peer, &addresses);
                 addresses.retain(|address| state.services.insert(peer, address, None, now));
                 (peer, addresses)

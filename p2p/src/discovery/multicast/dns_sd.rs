@@ -13,7 +13,7 @@ use libp2p::PeerId;
 use mdns_sd::{IfKind, Receiver, ResolvedService, ServiceDaemon, ServiceEvent, ServiceInfo};
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{Announcement, MulticastReport};
+use super::{MulticastAnnouncement, MulticastReport};
 use crate::discovery::addresses;
 use crate::interfaces::LocalAddress;
 
@@ -48,11 +48,11 @@ impl Drop for ServiceThread {
 
 /// The resolved services of other nodes, by their names.
 #[derive(Default)]
-struct FoundServices(BTreeMap<String, Announcement>);
+struct FoundServices(BTreeMap<String, MulticastAnnouncement>);
 
 impl FoundServices {
     /// Returns all addresses of the peer that the event concerns.
-    fn handle(&mut self, event: ServiceEvent) -> Option<Announcement> {
+    fn handle(&mut self, event: ServiceEvent) -> Option<MulticastAnnouncement> {
         let peer = match event {
             ServiceEvent::ServiceResolved(service) => {
                 let announcement = read(&service)?;
@@ -67,14 +67,17 @@ impl FoundServices {
         };
 
         let services = self.0.values().filter(|service| service.peer == peer);
-        Some(Announcement { peer, addresses: services.flat_map(|service| service.addresses.clone()).collect() })
+        Some(MulticastAnnouncement {
+            peer,
+            addresses: services.flat_map(|service| service.addresses.clone()).collect(),
+        })
     }
 }
 
-fn read(service: &ResolvedService) -> Option<Announcement> {
+fn read(service: &ResolvedService) -> Option<MulticastAnnouncement> {
     let peer = service.get_property_val_str(ID_KEY)?.parse().ok()?;
     let sockets = service.addresses.iter().map(|ip| SocketAddr::new(ip.to_ip_addr(), service.port));
-    Some(Announcement { peer, addresses: sockets.map(addresses::from_socket).collect() })
+    Some(MulticastAnnouncement { peer, addresses: sockets.map(addresses::from_socket).collect() })
 }
 
 /// Runs until the reports have no reader.

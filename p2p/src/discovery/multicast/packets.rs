@@ -15,7 +15,7 @@ use hickory_proto::{
 };
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 
-use super::Announcement;
+use super::MulticastAnnouncement;
 use crate::discovery::addresses;
 
 const SERVICE: &str = "_p2p._udp.local.";
@@ -28,7 +28,7 @@ const ADDRESSES_MAX: usize = 8;
 pub(super) enum MdnsPacket {
     Query,
     /// The peers in an answer, each with the time for which its addresses are valid. A reflector merges answers.
-    Answer(Vec<(Announcement, Duration)>),
+    Answer(Vec<(MulticastAnnouncement, Duration)>),
 }
 
 pub(super) fn query() -> Result<Vec<u8>, ProtoError> {
@@ -59,14 +59,17 @@ pub(super) fn read(packet: &[u8]) -> Option<MdnsPacket> {
     }
 
     // Avahi's reflector moves additional records into the section of the answers.
-    let mut peers = Vec::<(Announcement, Duration)>::new();
+    let mut peers = Vec::<(MulticastAnnouncement, Duration)>::new();
     for record in message.all_sections().filter(|record| record.ttl > 0) {
         let RData::TXT(texts) = &record.data else { continue };
         for (peer, address) in texts.txt_data.iter().filter_map(|text| read_address(text)) {
             if let Some((known, _)) = peers.iter_mut().find(|(known, _)| known.peer == peer) {
                 known.addresses.push(address);
             } else {
-                peers.push((Announcement { peer, addresses: vec![address] }, Duration::from_secs(record.ttl.into())));
+                peers.push((
+                    MulticastAnnouncement { peer, addresses: vec![address] },
+                    Duration::from_secs(record.ttl.into()),
+                ));
             }
         }
     }
@@ -93,7 +96,7 @@ mod tests {
         let peer = libp2p::identity::Keypair::generate_ed25519().public().to_peer_id();
         let sockets = ["[fd00::1]:4001", "[fd00::2]:4001"].map(|text| text.parse().unwrap());
         let ttl = Duration::from_secs(90);
-        let announcement = Announcement { peer, addresses: sockets.map(addresses::from_socket).into() };
+        let announcement = MulticastAnnouncement { peer, addresses: sockets.map(addresses::from_socket).into() };
         let expected = Some(MdnsPacket::Answer(vec![(announcement, ttl)]));
 
         let packet = answer(peer, &sockets, ttl).unwrap();
