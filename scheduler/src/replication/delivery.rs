@@ -166,7 +166,9 @@ impl PeerDeliveries {
 
     /// Queues evicted records for the next frames.
     pub(super) fn queue_evicted(&mut self, to: DeviceId, records: Vec<(TaskId, FactRecord)>) {
-        if let Some(delivery) = self.by_peer.get_mut(&to).filter(|_| !records.is_empty()) {
+        if !records.is_empty()
+            && let Some(delivery) = self.by_peer.get_mut(&to)
+        {
             delivery.evicted.extend(records);
             self.unsent.insert(to);
         }

@@ -65,7 +65,10 @@ impl AttemptNote {
         if self.cause.is_some() {
             return Some(self.ran);
         }
-        let age_ms = wall_ms.checked_sub(self.since_wall_ms).filter(|_| self.since_wall_ms > 0)?;
+        if self.since_wall_ms == 0 {
+            return None;
+        }
+        let age_ms = wall_ms.checked_sub(self.since_wall_ms)?;
         age_ms.checked_sub(self.suspended_for.as_ms()).map(TimeSpan::from_ms)
     }
 

@@ -254,7 +254,7 @@ fn alone(facts: &DoctorInputs) -> DoctorFinding {
 /// Multicast DNS works in both directions.
 fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
     if facts.local.is_mdns_port_taken {
-        // That obstacle has a finding of its own.
+        // `obstacles.rs` reports the taken port.
         return None;
     }
 

@@ -392,7 +392,7 @@ async fn view<N: NodeApi>(
     let none = ScheduleLog::default();
     let log = log.unwrap_or(&none);
     // A later version may have stored what this one cannot read.
-    let times = spec.due_times().ok().filter(|_| !spec.paused);
+    let times = if spec.paused { None } else { spec.due_times().ok() };
     let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms.max(log.mark.done_ms), NEXT_SHOWN));
     let mut runs = seen_runs(cluster, spec, log).await;
     let trouble = ScheduleHealth { spec, log, runs: &runs, now_ms }.trouble();

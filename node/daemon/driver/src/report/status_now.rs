@@ -96,7 +96,11 @@ pub(super) fn of(
 fn waiting_for_rerun(state: &ResolvedState<'_>, usual: &StatusNow, now: ClockTimes) -> Option<StatusNow> {
     use RerunCause::{AwaitsProgram, MissingInPipeline, MissingProgram, Placeholder};
 
-    let (_, outcome) = state.failure().filter(|_| state.status() == Status::Retrying)?;
+    if state.status() != Status::Retrying {
+        return None;
+    }
+
+    let (_, outcome) = state.failure()?;
     let cause = outcome.cause()?;
     let has_waited = now.wall_ms.saturating_sub(outcome.finished_wall_ms) > DECISION_MS;
     let seems_to_run = usual.status == Status::Running && has_waited;

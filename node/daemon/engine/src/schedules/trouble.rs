@@ -35,11 +35,10 @@ fn trouble(kind: &str, seen: &SeenRun, what: &str) -> ScheduleTrouble {
 impl ScheduleHealth<'_> {
     /// The most urgent trouble. A paused schedule has none.
     pub(super) fn trouble(&self) -> Option<ScheduleTrouble> {
-        self.overdue()
-            .or_else(|| self.late())
-            .or_else(|| self.early())
-            .or_else(|| self.last_end())
-            .filter(|_| !self.spec.paused)
+        if self.spec.paused {
+            return None;
+        }
+        self.overdue().or_else(|| self.late()).or_else(|| self.early()).or_else(|| self.last_end())
     }
 
     /// Whether an earlier trouble is over if there is none now. A late run that was cancelled has mended nothing.

@@ -72,7 +72,9 @@ impl ScheduleSpec {
     /// Lets the due times after `after_ms` count, for a schedule that a clock that was ahead has stored (rule 32f).
     #[doc(hidden)]
     pub fn count_from(&mut self, after_ms: u64) {
-        if let Some(times) = self.due_times().ok().filter(|_| self.begun_ms > after_ms) {
+        if self.begun_ms > after_ms
+            && let Ok(times) = self.due_times()
+        {
             self.begun_ms = times.beginning_before(after_ms);
         }
         self.after_ms = after_ms;
