@@ -173,10 +173,12 @@ impl Coordinator {
     }
 
     /// The number of open leases to a device that have a slot or wait for one. A lease whose results are being
-    /// transferred needs no slot (rule 28f).
+    /// transferred needs no slot (rule 28f), nor does one that waits for subtasks (rule 26d). The device's record does not
+    /// say whose leases wait, so all may be this coordinator's.
     fn slots_used(&self, record: &DeviceRecord) -> u32 {
         let delivering = self.takeovers.deliveries_from(record.device).min(record.capacity.max_concurrent_tasks);
-        self.open_leases_at(record.device).saturating_sub(delivering)
+        let open = self.open_leases_at(record.device).saturating_sub(delivering);
+        open.saturating_sub(crate::holder::waiting_parents(&record.capacity))
     }
 
     /// The number of open leases.

@@ -163,6 +163,7 @@ impl Scheduler {
         self.resume_isolated();
         self.return_lent_slots();
         self.review_long_commands();
+        self.publish_waiting_parents();
 
         self.place();
         self.start_next();

@@ -26,6 +26,7 @@ mod suspend;
 mod volumes;
 
 pub(crate) use credit::LeaseWindow;
+pub(crate) use handlers::waiting_parents;
 pub(crate) use reclaim::is_blocked;
 
 use crate::coordinator::lease_hash;
@@ -70,6 +71,8 @@ pub(crate) struct LeaseHolder {
     delivering: BTreeSet<TaskId>,
     /// Attempts that wait for subtasks, and need no slot meanwhile (rule 26d).
     waiting_parents: BTreeSet<TaskId>,
+    /// Their number in this device's record.
+    published_parents: usize,
     /// The number of handlers that still work although their attempts have ended. Each takes a slot (rule 26d).
     abandoned_handlers: u32,
     /// Whether an exclusive attempt is running.

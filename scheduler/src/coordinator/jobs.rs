@@ -170,6 +170,8 @@ impl DeviceChooser<'_> {
         let capacity = &record.capacity;
         let leased = self.coordinator.leased_to(record.device).filter_map(|task| self.store.get(task));
         let tasks = leased.filter(|entry| !is_replica(entry.spec()));
+        // Parents that wait reserve no cores (rule 26d). Which leases wait is unknown, but the holder checks the room, too.
+        let tasks = tasks.skip(crate::holder::waiting_parents(capacity) as usize);
         // The task takes one slot itself, so only as many leases count as fill the other slots, but at least one.
         let others = tasks.take(capacity.max_concurrent_tasks.saturating_sub(1).max(1) as usize);
         let taken: Reservation =

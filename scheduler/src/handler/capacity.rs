@@ -45,6 +45,7 @@ impl Scheduler {
         self.holder.note_sleep(self.env.now(), &self.store, &capacity);
         self.holder.note_reservations(self.env.now(), &mut capacity);
         self.holder.note_long_commands(&mut capacity);
+        self.holder.note_waiting_parents(&mut capacity);
         if self.devices.own().capacity != capacity {
             let was_blocked = self.is_blocked();
             let was = self.devices.set_capacity(capacity);

@@ -67,6 +67,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, only_reported_tasks_are_purged, start, started);
     require!(world, a_retry_waits_as_long_as_asked, start, started);
     require!(world, a_free_slot_goes_to_the_urgent_task, start, started);
+    require!(world, only_working_handlers_take_slots, started);
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
     require!(world, a_device_runs_one_replica_of_a_revision, start, started);

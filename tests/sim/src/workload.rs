@@ -70,6 +70,12 @@ pub struct TaskScript {
     /// The cores that its attempts want, in thousandths, if a device measures that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_milli: Option<u32>,
+    /// The script of a subtask. Its attempts wait from their start until that has ended, and then run for `length`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<usize>,
+    /// Its handler is abandoned at the end of each attempt, and works on for this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub abandoned_for: Option<TrueMicros>,
     /// How its attempts end.
     pub plot: AttemptPattern,
     /// Time from the reply to the submit to a cancel.

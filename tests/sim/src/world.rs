@@ -11,6 +11,7 @@ mod effects;
 mod event;
 mod executor;
 mod faults;
+mod handlers;
 mod heat;
 mod laid_open;
 mod life;

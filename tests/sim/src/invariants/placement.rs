@@ -18,6 +18,7 @@ pub mod no_lease_waits_long_while_another_device_is_free;
 pub mod no_more_commands_compute_than_cores;
 pub mod no_task_waits_long_for_a_slot;
 pub mod one_device_spoils_no_job;
+pub mod only_working_handlers_take_slots;
 pub mod reservations_never_exceed_the_device;
 pub mod submitters_take_turns;
 pub mod the_largest_input_starts_first_on_a_fast_device;

@@ -105,6 +105,18 @@ mutations! {
         "holder/cpu.rs": "command.milli = Some(milli);" => "command.milli = Some(if MUTANT { CORE_MILLI } else { milli });";
     }
 
+    "a handler keeps its slot while it waits for a subtask" breaks "26d" in Scene("parents-and-subtasks") => {
+        "holder/handlers.rs": "if has_started && " => "if !MUTANT && has_started && ";
+    }
+
+    "a handler has no slot after its wait" breaks "26d" in Scene("parents-and-subtasks") => {
+        "holder/handlers.rs": "if is_waiting {" => "if is_waiting || MUTANT {";
+    }
+
+    "a handler has no slot once it is abandoned" breaks "26d" in Scene("parents-and-subtasks") => {
+        "holder/handlers.rs": "abandoned_handlers = count;" => "abandoned_handlers = if MUTANT { 0 } else { count };";
+    }
+
     "a device's lease to itself starts before it is on disk, despite side effects" breaks "26" in Scene("long-work-slow-disk") => {
         "holder/run.rs": "durable || lease.by != self.env.me() ||" => "durable || MUTANT || lease.by != self.env.me() ||";
     }

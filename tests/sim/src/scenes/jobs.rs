@@ -269,6 +269,24 @@ pub(super) fn few_cores(seed: u64) -> Scenario {
     scenario
 }
 
+/// More parents than slots wait for subtasks that arrive later. Some subtasks leave abandoned handlers behind.
+pub(super) fn parents_and_subtasks(seed: u64) -> Scenario {
+    const PARENTS: usize = 12;
+    let (mut scenario, mut rng) = job(seed, 1 + (seed % 3) as usize, 2, 2 * PARENTS);
+
+    for (number, script) in &mut scenario.scripts {
+        script.length = rng.between(100 * MS, SECOND);
+        if *number < PARENTS {
+            script.waits_for = Some(number + PARENTS);
+        } else {
+            script.at = BEGIN + rng.between(SECOND, 3 * SECOND);
+            script.abandoned_for = number.is_multiple_of(3).then_some(2 * SECOND);
+        }
+    }
+    scenario.told_by = Some(BEGIN + 30 * SECOND);
+    scenario
+}
+
 /// A `map` computes on four slow devices with one core each. Most leases wait for that core long after their files have
 /// arrived. Without any pause, the job takes up to 37.5 s.
 pub(super) fn few_cores_with_files(seed: u64) -> Scenario {

@@ -112,6 +112,11 @@ pub const ALL: &[Scene] = &[
     Scene { name: "few-gpus", about: "more tasks want a GPU than the devices have", draw: room::few_gpus },
     Scene { name: "few-cores", about: "devices have more slots than cores", draw: jobs::few_cores },
     Scene {
+        name: "parents-and-subtasks",
+        about: "more tasks than slots wait for subtasks, and some handlers outlive their attempts",
+        draw: jobs::parents_and_subtasks,
+    },
+    Scene {
         name: "few-cores-with-files",
         about: "commands with files compute on devices with more slots than cores",
         draw: jobs::few_cores_with_files,

@@ -42,6 +42,7 @@ impl SimWorld {
             SimEvent::Gossip { to, record } => self.feed(to, SchedulerInput::Device(record)),
             SimEvent::Stage { device, task, epoch, stamp } => self.next_stage(device, task, epoch, stamp),
             SimEvent::Progress { device, task, epoch, stamp } => self.progress(device, task, epoch, stamp),
+            SimEvent::HandlerReturns { device } => self.handler_returns(device),
             SimEvent::Measure { device, life } => self.measure(device, life),
             SimEvent::Clerk { device, life } => self.clerk(device, life),
             SimEvent::Client(op) => self.client(op),
@@ -222,11 +223,16 @@ impl SimWorld {
             self.taken_down(device, task, epoch);
             return;
         }
+        if run.stage == AttemptStage::Running && run.is_waiting {
+            self.look_at_subtask(device, task, epoch);
+            return;
+        }
+        let script = run.script;
         let event = match run.stage {
             AttemptStage::Starting => {
                 run.stage = AttemptStage::Running;
                 run.at = now + run.length;
-                let (at, script) = (run.at, run.script);
+                let at = run.at;
                 if run.side_effects {
                     crate::invariants::the_result_is_what_a_fenced_resource_keeps::write(self, task, epoch);
                 }
@@ -276,12 +282,16 @@ impl SimWorld {
                 self.oracle.time_in_others += outcome.run.0;
             }
             self.cool(device);
+            self.abandon_handler(device, script);
         }
         let twice = self.weather.hang && matches!(event, AttemptEvent::Ended(_)) && self.dice.exec.chance(200_000);
         let has_started = event == AttemptEvent::Started;
         self.feed(device, SchedulerInput::Attempt { task, epoch, event });
         if has_started {
             self.measure_cpu_demand(device, task, epoch);
+            if self.scripts[script].waits_for.is_some() {
+                self.set_waiting(device, task, epoch, true);
+            }
         }
         if twice {
             // An executor that reports the end twice, the second time with another outcome.

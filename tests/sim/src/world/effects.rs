@@ -386,6 +386,7 @@ impl SimWorld {
             suspended_at: None,
             resumed_at: None,
             is_cleaning_up: false,
+            is_waiting: false,
         };
         self.devices[device].executor.runs.insert((start.task, start.epoch), run);
         self.queue.push(at, SimEvent::Stage { device, task: start.task, epoch: start.epoch, stamp });

@@ -40,6 +40,8 @@ pub enum SimEvent {
     Stage { device: usize, task: TaskId, epoch: Epoch, stamp: u64 },
     /// An attempt reports its progress.
     Progress { device: usize, task: TaskId, epoch: Epoch, stamp: u64 },
+    /// An abandoned handler returns.
+    HandlerReturns { device: usize },
     /// The device measures its load.
     Measure { device: usize, life: u32 },
     /// The device looks at the schedule, or at the service.
@@ -60,7 +62,9 @@ impl SimEvent {
             Self::Measure { device, .. } => Some((*device, 1_002)),
             Self::Clerk { device, .. } => Some((*device, 1_005)),
             Self::Gossip { to, .. } => Some((*to, 1_003)),
-            Self::Stage { device, .. } | Self::Progress { device, .. } => Some((*device, 1_004)),
+            Self::Stage { device, .. } | Self::Progress { device, .. } | Self::HandlerReturns { device } => {
+                Some((*device, 1_004))
+            }
             Self::Frame { from, to, .. } | Self::Statements { from, to, .. } | Self::Fin { from, to, .. } => {
                 Some((*to, *from))
             }

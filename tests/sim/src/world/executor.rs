@@ -48,6 +48,8 @@ pub struct SimAttempt {
     pub resumed_at: Option<TrueMicros>,
     /// It was told to stop during a rest or a loan, and needs no slot to clean up.
     pub is_cleaning_up: bool,
+    /// It waits for a subtask, and needs no slot.
+    pub is_waiting: bool,
 }
 
 /// A device's attempts.
@@ -61,6 +63,8 @@ pub struct SimExecutor {
     pub suspended: BTreeMap<(TaskId, Epoch), SimAttempt>,
     /// Attempts that a killed daemon left running: the task, and when the attempt ends.
     pub orphans: Vec<(TaskId, TrueMicros)>,
+    /// The number of handlers that still work although their attempts have ended.
+    pub abandoned: u32,
     /// Since when the attempts are suspended, with the device or alone.
     pub asleep_since: Option<TrueMicros>,
 }

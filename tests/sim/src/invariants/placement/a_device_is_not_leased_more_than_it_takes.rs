@@ -18,7 +18,10 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let ends = world.oracle.ends.get(&device).into_iter().flatten().rev();
     let ended_within = |time| ends.clone().take_while(|at| world.now - **at <= time).count();
     let ended = ended_within(OFFERED_WITHIN);
-    let most = 2 * slots.max(ended);
+    // A parent that waits holds a lease but no slot (rule 26d).
+    let runs = world.devices[device].executor.runs.values();
+    let parents = runs.filter(|run| world.scripts[run.script].waits_for.is_some()).count();
+    let most = 2 * slots.max(ended) + parents;
     // A slot that is kept for a more urgent task (rule 28d) is filled whatever the device took ahead.
     let open_now = world.oracle.open.get(&device).into_iter().flatten();
     let written = open_now.filter_map(|lease| world.oracle.leases.get(lease));

@@ -1,7 +1,8 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
 //! As many again may be sending their results. No two attempts share a GPU. Commands beside replicas take no slot,
 //! nor does a suspended command that resumes only to clean up (rule 27d). Unless the owner has set a number of tasks, each
-//! long command may share its slot with one further attempt (rule 27f).
+//! long command may share its slot with one further attempt (rule 27f). A parent that has waited for a subtask goes on
+//! without a free slot, so parents are left to `only_working_handlers_take_slots` (rule 26d).
 
 use crate::clock::SECOND;
 use crate::invariants::CheckResult;
@@ -19,7 +20,9 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let is_long = |attempt: &AttemptProgress<'_>| attempt.device == device && attempt.ran >= SECOND;
     let stopping = runs.values().filter(|run| run.stage == AttemptStage::Stopping).count();
     let shared = if it.capacity.has_task_limit() { 0 } else { world.attempts().filter(is_long).count() + stopping };
-    if runs.len() - beside > slots + shared + runs.values().filter(|run| run.is_delivering).count().min(slots) {
+    let parents = runs.values().filter(|run| world.scripts[run.script].waits_for.is_some()).count();
+    if runs.len() - beside - parents > slots + shared + runs.values().filter(|run| run.is_delivering).count().min(slots)
+    {
         return Err(format!("d{device} has {slots} slots and runs {}", names()));
     }
     if runs.values().filter(|run| !world.is_asleep(device, run)).count() > 1 && runs.values().any(|run| run.exclusive) {
