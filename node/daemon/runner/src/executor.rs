@@ -3,6 +3,8 @@
 //! Enforces time limits and stops for every task type, and protects the node from handlers that panic or never return.
 //! Permissions and retries are up to the caller of [`TaskExecutor::start`].
 
+mod handler_runtime;
+mod handler_thread;
 mod outcome;
 mod payload;
 mod run;
@@ -11,6 +13,8 @@ mod watchdog;
 #[cfg(test)]
 mod tests;
 
+pub use handler_runtime::current_attempt;
+pub use handler_thread::{AbandonedCount, AbandonedHandlers};
 pub use outcome::{AttemptStopReason, ExecutionOutcome};
 
 use foldhash::HashMap;
@@ -30,6 +34,8 @@ use crate::handlers::HandlerRegistry;
 use rc_node_handler::{AttemptSettings, BlobAccess, TaskInfo, TaskSink};
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
+use rc_node_model::task_types::built_in;
+use rc_scheduler::DeviceId;
 use run::RunningAttempt;
 
 /// Limits of an executor.
@@ -168,7 +174,7 @@ impl ExecutorInner {
         if !running.values().any(|run| run.is_watched) {
             return None;
         }
-        Some(running.values().filter(|run| run.is_overdue(now)).cloned().collect())
+        Some(running.values().filter(|run| !run.has_handler_thread && run.is_overdue(now)).cloned().collect())
     }
 
     /// Reports the end of an attempt once. Both the attempt itself and the watchdog may call this.
@@ -197,6 +203,7 @@ pub struct TaskExecutor {
     registry: HandlerRegistry,
     inner: Arc<ExecutorInner>,
     runtime: Handle,
+    abandoned: AbandonedHandlers,
 }
 
 impl TaskExecutor {
@@ -216,7 +223,20 @@ impl TaskExecutor {
         let wake = Arc::new(Notify::new());
         let inner = Arc::new(ExecutorInner { limits, events, blobs, running: Mutex::default(), wake });
         boxed::spawn_on(&runtime, watchdog::watch(Arc::downgrade(&inner), Arc::clone(&inner.wake)));
-        Self { registry, inner, runtime }
+        Self { registry, inner, runtime, abandoned: AbandonedHandlers::default() }
+    }
+
+    /// Takes over the handlers that earlier executors of this device have abandoned in this process.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn for_device(self, device: DeviceId) -> Self {
+        Self { abandoned: AbandonedHandlers::of_device(device), ..self }
+    }
+
+    /// The handlers that still run although their attempts have ended.
+    #[doc(hidden)]
+    pub const fn abandoned(&self) -> &AbandonedHandlers {
+        &self.abandoned
     }
 
     /// Starts an attempt and returns at once. Exactly one `Finished` follows, even if the task type is unknown or there
@@ -230,7 +250,9 @@ impl TaskExecutor {
     pub fn start_with(&self, assignment: AttemptAssignment, settings: Arc<AttemptSettings>) -> bool {
         let inner = Arc::clone(&self.inner);
         let handler = self.registry.get(&assignment.task_type).cloned();
-        let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings));
+        let is_inline = handler.as_ref().is_none_or(|handler| handler.runs_inline());
+        let has_handler_thread = !is_inline && built_in(&assignment.task_type).is_none();
+        let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings, has_handler_thread));
 
         let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
@@ -263,13 +285,12 @@ impl TaskExecutor {
             inner.wake.notify_one();
         }
 
-        let inline = handler.runs_inline();
         let span = attempt_span(&assignment, &run);
-        let attempt = run::drive(inner, run, handler, assignment.payload).instrument(span);
-        if inline {
+        let attempt = run::drive(inner, run, handler, assignment.payload, self.abandoned.clone()).instrument(span);
+        if is_inline || has_handler_thread {
             boxed::spawn_on(&self.runtime, attempt);
         } else {
-            // The handler may compute or block, so the attempt gets a thread of its own.
+            // A built-in handler that blocks, such as the one for files.
             let runtime = self.runtime.clone();
             self.runtime.spawn_blocking(move || runtime.block_on(attempt));
         }

@@ -66,7 +66,7 @@ pub trait TaskHandler: Send + Sync {
 
     /// Whether [`execute`](Self::execute) never blocks its thread for more than a few microseconds between two awaits.
     ///
-    /// `false`, the safe answer, gives every task its own thread, so that a handler that computes or blocks cannot hold
+    /// `false`, the safe answer, gives every task its own thread and runtime, so that a handler that computes or blocks cannot hold
     /// up the node. `true` saves the thread, which allows thousands of such tasks per second.
     fn runs_inline(&self) -> bool {
         false

@@ -105,6 +105,11 @@ impl LocalAttempts {
         &self.live
     }
 
+    /// The number of handlers that still run although their attempts have ended.
+    pub(crate) fn abandoned_handlers(&self) -> u32 {
+        self.executor.abandoned().count().get()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.started_at.is_empty()
     }

@@ -47,7 +47,16 @@ impl Driver {
         }
     }
 
+    pub(crate) fn count_abandoned_handlers(&mut self) {
+        self.core.note_abandoned_handlers(self.attempts.abandoned_handlers());
+        self.drain();
+    }
+
     pub(crate) fn handle_executor(&mut self, event: ExecutorEvent) {
+        // The handler must take the slot before the end of its attempt frees it.
+        if matches!(&event, ExecutorEvent::Finished { outcome, .. } if outcome.abandoned) {
+            self.count_abandoned_handlers();
+        }
         if let Some(input) = self.attempts.handle_executor(event, self.core.view()) {
             self.feed(input);
         }

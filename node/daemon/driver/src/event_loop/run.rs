@@ -8,7 +8,7 @@ use crate::handle::request::DriverRequest;
 use crate::handle::{DeviceAccess, DriverHandle};
 use crate::network::own_membership::REMOVED;
 use rc_node_base::clock;
-use rc_node_runner::executor::ExecutorEvent;
+use rc_node_runner::executor::{AbandonedCount, ExecutorEvent};
 use rc_node_store::storage;
 use rc_scheduler::{MonoTime, SchedulerInput};
 use tokio::sync::{mpsc, watch};
@@ -24,6 +24,8 @@ pub struct EventSources {
     pub disk: mpsc::UnboundedReceiver<storage::WriterEvent>,
     /// Starts, progress and ends of attempts.
     pub executor: mpsc::Receiver<ExecutorEvent>,
+    /// The handlers that still run although their attempts have ended.
+    pub abandoned: AbandonedCount,
     /// Transfers of the data of attempts.
     pub staging: mpsc::UnboundedReceiver<StagingEvent>,
     /// Connections and messages.
@@ -90,6 +92,7 @@ impl DriverLoop {
             biased;
             Some(event) = sources.disk.recv() => driver.handle_disk(event),
             Some(event) = sources.executor.recv() => driver.handle_executor(event),
+            () = sources.abandoned.changed() => driver.count_abandoned_handlers(),
             Some(event) = sources.staging.recv() => driver.handle_staging(event),
             // Statements come before network events. If a peer has brought a revocation, the driver thus knows of it
             // before it handles any later message from that peer.

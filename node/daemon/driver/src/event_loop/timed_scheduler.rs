@@ -66,6 +66,12 @@ impl TimedScheduler {
         self.core.note_subtask_wait(self.fed_at, task, epoch, is_waiting);
     }
 
+    /// Passes on the number of abandoned handlers. As after [`Self::handle`], all effects must be polled.
+    pub(crate) fn note_abandoned_handlers(&mut self, count: u32) {
+        self.fed_at = clock::now();
+        self.core.note_abandoned_handlers(self.fed_at, count);
+    }
+
     /// Tells the scheduler that this device is short of space. As after [`Self::handle`], all effects must be polled.
     pub(crate) fn make_room(&mut self) {
         self.fed_at = clock::now();

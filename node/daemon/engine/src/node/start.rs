@@ -318,7 +318,8 @@ fn build_driver(
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(subsystems.blobs.clone());
     let executor =
-        TaskExecutor::with_blobs(device.handlers.registry, executor_limits(config), executor_tell, Some(blobs));
+        TaskExecutor::with_blobs(device.handlers.registry, executor_limits(config), executor_tell, Some(blobs))
+            .for_device(stored.core.view().me());
     let (staging, staging_events) = BlobStaging::new(subsystems.blobs.clone(), Box::new(NodePreparer::new(subsystems)));
 
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
@@ -330,6 +331,7 @@ fn build_driver(
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,
+        abandoned: executor.abandoned().count(),
         staging: staging_events,
         network: network.events,
         capacity: capacity_events,

@@ -90,6 +90,14 @@ impl ExecutionOutcome {
         Self { error, timed_out: true, ..self }
     }
 
+    /// Makes a timeout final, because a retry would run beside the abandoned handler.
+    pub(super) fn without_retry(mut self) -> Self {
+        if let Some(error) = &mut self.error {
+            error.message.push_str("; not retried, because its handler is still running");
+        }
+        Self { over_own_limit: true, device_fault: None, ..self }
+    }
+
     /// Turns the outcome into a stop. Being cancelled is not an error.
     pub(super) fn stopped(self, why: AttemptStopReason) -> Self {
         let preempted = |message| Some(TaskError::new(ErrorClass::Preempted, message));

@@ -13,7 +13,9 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
+use super::handler_thread::{AbandonedHandlers, HandlerThread};
 use super::outcome::{AttemptStopReason, ExecutionOutcome};
 use super::{AttemptAssignment, AttemptKey, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::handlers::DeviceFault;
@@ -27,6 +29,13 @@ const PROGRESS_TEXT_BYTES_MAX: usize = 256;
 
 /// Time for a handler to save a task's state and have it copied, which may be gigabytes on a slow link.
 const SAVING_TIME_MAX: Duration = Duration::from_hours(6);
+
+/// How long after its time limit an attempt may wait for a handler with side effects. It must end before its coordinator
+/// gives the lease up and retries the task, which can happen 15 s after the limit.
+const LATE_HANDLER_PATIENCE: Duration = Duration::from_secs(12);
+
+/// Time for a handler's thread to drop the handler's future and end.
+const DROP_TIME: Duration = Duration::from_millis(200);
 
 /// Why the attempt has to end, and when it is abandoned if it does not.
 #[derive(Clone, Copy)]
@@ -58,6 +67,10 @@ pub(super) struct RunningAttempt {
     deadline: Mutex<Option<AttemptDeadline>>,
     /// Set once the attempt itself or the watchdog has begun to report the end.
     closed: AtomicBool,
+    /// Set by a stop after which this attempt's end starts no other: the task was cancelled, or has moved on already.
+    unwanted: CancellationToken,
+    /// The handler runs on a [`HandlerThread`], so it cannot keep the attempt from noticing its time limit.
+    pub(super) has_handler_thread: bool,
     /// Whether the attempt keeps the watchdog awake. A service's replica does not, because it runs for months and never
     /// blocks its thread.
     pub(super) is_watched: bool,
@@ -68,6 +81,7 @@ impl RunningAttempt {
         inner: &Arc<ExecutorInner>,
         assignment: &AttemptAssignment,
         settings: Arc<AttemptSettings>,
+        has_handler_thread: bool,
     ) -> Self {
         let device_limits = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
         let mut limits = assignment.sandbox.clone().tighten(device_limits);
@@ -102,8 +116,11 @@ impl RunningAttempt {
             cleanup_time: inner.limits.let_go,
             deadline: Mutex::new(None),
             closed: AtomicBool::new(false),
+            unwanted: CancellationToken::new(),
+            has_handler_thread,
             // A service's replica is recognised by a variable in its environment.
-            is_watched: assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
+            is_watched: !has_handler_thread
+                && assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
         }
     }
 
@@ -148,6 +165,7 @@ impl RunningAttempt {
         // After these stops, no attempt will resume from this one's state, so the handler gets no time to save it.
         if matches!(why, InterruptCause::Stopped(AttemptStopReason::Cancelled | AttemptStopReason::LeaseLost)) {
             self.ctx.set_saves_on_stop(false);
+            self.unwanted.cancel();
         }
         let time_to_stop = if self.ctx.saves_on_stop() { SAVING_TIME_MAX } else { grace };
         let abandon_at =
@@ -217,6 +235,7 @@ pub(super) async fn drive(
     run: Arc<RunningAttempt>,
     handler: Arc<dyn TaskHandler>,
     payload: Vec<u8>,
+    abandoned: AbandonedHandlers,
 ) {
     let started = ExecutorEvent::Started { task: run.task.clone(), epoch: run.epoch };
     // Reserves room in the channel first, because the lock below cannot be held while waiting. An error means that the
@@ -231,15 +250,53 @@ pub(super) async fn drive(
         slot.send(started);
     }
 
-    let parsed = super::payload::parse(&payload, inner.limits.payload_bytes_max, &*handler);
-    run.ctx.set_payload(payload);
-    let returned = match parsed {
-        Ok(payload) => wait_for_handler(&run, handler.execute(run.ctx.clone(), payload)).await,
-        Err(error) => Some(Err(error)),
+    let has_side_effects = handler.side_effects();
+    let call = call_handler(run.ctx.clone(), handler, payload, inner.limits.payload_bytes_max);
+    let outcome = if run.has_handler_thread {
+        let thread = HandlerThread::start(&run.ctx, abandoned, has_side_effects, guard_panics(call).in_current_span());
+        wait_for_thread(&run, thread, has_side_effects).await
+    } else {
+        run.outcome(wait_for_handler(&run, call).await)
     };
-
-    let outcome = run.outcome(returned);
     inner.finish(&run, outcome).await;
+}
+
+async fn call_handler(
+    ctx: TaskContext,
+    handler: Arc<dyn TaskHandler>,
+    payload: Vec<u8>,
+    payload_bytes_max: usize,
+) -> Result<Value, TaskError> {
+    let parsed = super::payload::parse(&payload, payload_bytes_max, &*handler);
+    ctx.set_payload(payload);
+    handler.execute(ctx, parsed?).await
+}
+
+/// Waits for a handler on a thread of its own. The end of an attempt lets the next one start on any device. So the end is
+/// held back while a handler with side effects still runs, and a timeout that cannot wait any longer is final.
+async fn wait_for_thread(run: &RunningAttempt, mut thread: HandlerThread, has_side_effects: bool) -> ExecutionOutcome {
+    if let Some(returned) = wait_for_handler(run, thread.result()).await {
+        return run.outcome(Some(returned));
+    }
+
+    thread.give_up();
+    if has_side_effects {
+        let patience = run.ctx.limits().timeout.saturating_add(LATE_HANDLER_PATIENCE).saturating_sub(run.run_time());
+        tokio::select! {
+            () = thread.ended().cancelled() => {}
+            () = run.unwanted.cancelled() => {}
+            () = tokio::time::sleep(patience) => {}
+        }
+    }
+    // A handler that only awaits something needs a moment to be dropped. Either result is read from `ended` below.
+    let _ = tokio::time::timeout(DROP_TIME, thread.ended().cancelled()).await;
+
+    let outcome = run.outcome(None);
+    if thread.ended().is_cancelled() {
+        return outcome;
+    }
+    tracing::warn!("abandoned a handler that did not stop; it takes a slot until it returns");
+    if has_side_effects && outcome.timed_out { outcome.without_retry() } else { outcome }
 }
 
 /// Waits for the handler, and stops it at its time limit. Returns `None` if it ignores a stop and is abandoned.

@@ -1,3 +1,5 @@
+mod own_thread;
+
 use std::sync::mpsc as std_mpsc;
 
 use async_trait::async_trait;
