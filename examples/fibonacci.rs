@@ -2,7 +2,7 @@
 //!
 //! `cargo run --example fibonacci -- submit fibonacci -p n=90 --wait`
 
-use rc_node::{App, TaskContext, TaskError};
+use rc_node::{App, TaskError};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 
@@ -16,7 +16,7 @@ struct Output {
     fibonacci: u128,
 }
 
-async fn fibonacci(input: Input, _: TaskContext) -> Result<Output, TaskError> {
+fn fibonacci(input: Input) -> Result<Output, TaskError> {
     let mut pair = [0_u128, 1];
     for _ in 0..input.n {
         let next = pair[0].checked_add(pair[1]).ok_or_else(|| TaskError::invalid("`n` is too large"))?;
@@ -26,5 +26,5 @@ async fn fibonacci(input: Input, _: TaskContext) -> Result<Output, TaskError> {
 }
 
 fn main() -> ExitCode {
-    App::new().idempotent_task("fibonacci", fibonacci).main()
+    App::new().idempotent_function("fibonacci", fibonacci).main()
 }

@@ -1,9 +1,13 @@
 //! Adds the task types of a Rust program to a node: to the whole `rc-node` program, or to a node that the program embeds.
 
 mod embedded;
+mod function;
+mod program_handler;
 mod typed_handler;
 
 pub use embedded::{EmbedError, EmbeddedNode};
+pub use function::HandlerFunction;
+pub(crate) use program_handler::ProgramHandler;
 
 use crate::daemon::{self, DaemonLauncher};
 use rc_node_config::{NodeConfig, TaskHooks};
@@ -31,10 +35,36 @@ impl App {
         Self { handlers: Vec::new(), hooks: None }
     }
 
-    /// Adds a task type. Its payload is read as an `I`, and its `O` is stored as JSON.
+    /// Adds a task type: a plain or `async` function that takes an `I` and optionally a [`TaskContext`], and returns a
+    /// `Result` with any error. The payload is read as an `I`, and the `O` is stored as JSON.
     ///
-    /// Each task gets its own thread, so the function may compute or block. A wrong payload or a panic fails that one
-    /// task. The cluster assumes that the function has side effects, and avoids running a task twice at once.
+    /// Each task gets its own thread and runtime, so the function may compute or block. A wrong payload, an error or a
+    /// panic fails that one task. The cluster assumes that the function has side effects, and avoids running a task twice
+    /// at once.
+    pub fn function<Form, I, O>(self, task_type: &str, function: impl HandlerFunction<Form, I, O>) -> Self
+    where
+        Form: 'static,
+        I: DeserializeOwned + Send + 'static,
+        O: Serialize + 'static,
+    {
+        let function = Arc::new(function);
+        self.task(task_type, move |input, task| Arc::clone(&function).run(input, task))
+    }
+
+    /// Like [`function`](Self::function), for a function that is safe to run twice at once. See
+    /// [`idempotent_task`](Self::idempotent_task).
+    pub fn idempotent_function<Form, I, O>(self, task_type: &str, function: impl HandlerFunction<Form, I, O>) -> Self
+    where
+        Form: 'static,
+        I: DeserializeOwned + Send + 'static,
+        O: Serialize + 'static,
+    {
+        let function = Arc::new(function);
+        self.idempotent_task(task_type, move |input, task| Arc::clone(&function).run(input, task))
+    }
+
+    /// Like [`function`](Self::function), for one form only: `async`, with a context, and with [`TaskError`]. A closure
+    /// therefore need not name its error type.
     pub fn task<F, R, I, O>(self, task_type: &str, function: F) -> Self
     where
         F: Fn(I, TaskContext) -> R + Send + Sync + 'static,

@@ -1,6 +1,6 @@
 //! Joins the parts of the program: runs a node together with its unix socket and HTTP port, for the command line.
 
-use crate::App;
+use crate::app::{App, ProgramHandler};
 use futures_util::future::LocalBoxFuture;
 use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
 use rc_node_config::{DaemonConfig, LogFormat, NodeConfig, paths};
@@ -104,6 +104,7 @@ impl NodeDaemon {
 
         // With an explicit program, the node tests its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
+        node.handlers = node.handlers.into_iter().map(|handler| ProgramHandler::wrap(handler, socket)).collect();
         let mut options = StartOptions::default();
         options.private = private_paths(settings, socket);
         options.has_task_limit = settings.has_task_limit;

@@ -63,11 +63,11 @@ pub mod sandbox;
 pub mod storage;
 mod typed_client;
 
-pub use app::{App, EmbedError, EmbeddedNode};
+pub use app::{App, EmbedError, EmbeddedNode, HandlerFunction};
 pub use rc_node_config::NodeConfig;
 pub use rc_node_handler::TaskContext;
 pub use rc_node_model::task::error::{ErrorClass, TaskError};
-pub use rc_scheduler::{Priority, Status};
+pub use rc_scheduler::{BlobHash, Priority, Status};
 pub use typed_client::{CallError, Client, ResultStream, SubmittedTask, TaskBuilder, TaskProgress};
 
 use std::process::ExitCode;

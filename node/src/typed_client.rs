@@ -1,8 +1,10 @@
 //! A client with typed inputs and results. It speaks HTTP on the socket of a node, also of an embedded one, so every
 //! request passes the same checks as one from the command line.
 
+mod blobs;
 mod builder;
 mod error;
+mod parent;
 mod results;
 mod submitted;
 
@@ -11,8 +13,10 @@ pub use error::CallError;
 pub use results::ResultStream;
 pub use submitted::{SubmittedTask, TaskProgress};
 
+use parent::ParentTask;
 use rc_node_client::client::ApiClient;
 use rc_node_config::paths;
+use rc_node_handler::TaskContext;
 use rc_node_model::api::PeerView;
 use rc_node_model::routes::{INVITE, PEERS};
 use serde::Serialize;
@@ -27,6 +31,8 @@ use std::sync::Arc;
 #[non_exhaustive]
 pub struct Client {
     socket: Arc<Path>,
+    /// Set by [`Client::for_task`].
+    parent: Option<Arc<ParentTask>>,
 }
 
 impl Client {
@@ -56,8 +62,23 @@ impl Client {
         Ok(client)
     }
 
+    /// A client for a handler's subtasks, on the node that runs the handler.
+    ///
+    /// While the handler waits for a subtask, its slot is free. If its task is stopped, the wait ends with
+    /// [`CallError::Cancelled`], and the subtask is cancelled unless it has an idempotency key.
+    ///
+    /// # Errors
+    /// [`CallError::NoNode`] if the context is [detached](TaskContext::detached), or its node has no socket.
+    pub fn for_task(task: &TaskContext) -> Result<Self, CallError> {
+        let Some(socket) = task.settings().node_socket.get() else {
+            let source = io::Error::other("the task does not run in a node of `App::main` or `App::start`");
+            return Err(CallError::NoNode { path: "the task's socket".into(), source });
+        };
+        Ok(Self { socket: Arc::clone(socket), parent: Some(Arc::new(ParentTask::new(task))) })
+    }
+
     pub(crate) fn for_socket(socket: &Path) -> Self {
-        Self { socket: socket.into() }
+        Self { socket: socket.into(), parent: None }
     }
 
     /// Runs one task with the default options, and returns its result.

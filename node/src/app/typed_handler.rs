@@ -1,5 +1,6 @@
 //! Makes a [`TaskHandler`] of an async function with typed input and output.
 
+use super::program_handler::fingerprint_of;
 use async_trait::async_trait;
 use rc_node_base::parse_error::json_cause;
 use rc_node_handler::{TaskContext, TaskHandler};
@@ -45,6 +46,11 @@ where
 
     fn side_effects(&self) -> bool {
         self.side_effects == SideEffects::Possible
+    }
+
+    fn fingerprint(&self) -> Option<String> {
+        // One executable may choose among functions when it starts.
+        Some(fingerprint_of(std::any::type_name::<(F, I)>()))
     }
 
     fn passes_on(&self) -> PassedOn {

@@ -1,12 +1,13 @@
 //! Collects the options of tasks as the JSON fields of a request. Checks none of them: the node does.
 
+use super::parent::wait_as_parent;
 use super::{CallError, Client, ResultStream, SubmittedTask};
 use futures_util::{Stream, StreamExt, stream};
 use rc_node_client::client::ApiClient;
 use rc_node_model::api::{AcceptedView, GB_BYTES};
 use rc_node_model::routes::SUBMIT;
 use rc_node_model::task::error::ErrorClass;
-use rc_scheduler::Priority;
+use rc_scheduler::{BlobHash, Priority};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -32,10 +33,21 @@ struct TypedRequest<'a, I: ?Sized> {
 
 impl TaskBuilder {
     pub(super) fn new(client: Client, task_type: &str) -> Self {
-        Self { client, fields: Map::new() }.field("task_type", task_type)
+        let knows_parent = client.parent.is_some();
+        let builder = Self { client, fields: Map::new() }.field("task_type", task_type);
+        if knows_parent { builder.with_subtask_priority() } else { builder }
     }
 
-    /// Sets the priority. The default is [`Priority::Normal`].
+    /// Inside a handler, sets the default priority of subtasks. A request with a key must stay the same request.
+    fn with_subtask_priority(self) -> Self {
+        let is_fixed = self.fields.contains_key("priority") || self.fields.contains_key(KEY_FIELD);
+        match self.client.parent_attempt() {
+            Some(parent) if !is_fixed => self.priority(parent.subtask_priority()),
+            _ => self,
+        }
+    }
+
+    /// Sets the priority. The default is [`Priority::Normal`], and for a subtask one step above its parent's.
     pub fn priority(self, priority: Priority) -> Self {
         self.field("priority", priority.word())
     }
@@ -92,6 +104,11 @@ impl TaskBuilder {
         self.require("only_devices", devices)
     }
 
+    /// Names the blobs that the task reads. They are kept as long as the task, and fetched before it starts.
+    pub fn blobs(self, blobs: &[BlobHash]) -> Self {
+        self.field("blobs", Vec::from_iter(blobs.iter().map(BlobHash::to_string)))
+    }
+
     /// Sets any requirement by its name in JSON, as in `require("required_platform", "linux")`. `rc-node help
     /// requirements` lists them.
     pub fn require(self, name: &str, value: impl Into<Value>) -> Self {
@@ -133,10 +150,12 @@ impl TaskBuilder {
         I: Serialize + ?Sized,
         O: DeserializeOwned,
     {
-        let request = self.request(input)?;
+        let request = self.clone().with_subtask_priority().request(input)?;
+        let _free_slot = self.client.free_parents_slot()?;
+
         let mut connection = self.client.connection();
         let task = self.submit_request(&mut connection, request).await?;
-        task.wait_unless_unfit(&mut connection).await
+        wait_as_parent(&task, task.wait_unless_unfit(&mut connection)).await
     }
 
     /// Runs a task for each input, and yields the results in the order of the inputs.
@@ -156,7 +175,7 @@ impl TaskBuilder {
         I: Serialize + 'a,
         O: DeserializeOwned + Send + 'a,
     {
-        let builder = self.clone();
+        let builder = self.clone().with_subtask_priority();
         let requests = inputs.enumerate().map(move |(index, input)| builder.numbered_request(index, &input));
         ResultStream::new(self.clone(), requests.boxed())
     }
@@ -179,7 +198,7 @@ impl TaskBuilder {
         request: Vec<u8>,
     ) -> Result<SubmittedTask, CallError> {
         let accepted: AcceptedView = self.send(connection, request).await?;
-        Ok(self.client.attach(&accepted.task_id))
+        Ok(self.submitted(&accepted))
     }
 
     /// Submits all requests or none.
@@ -190,7 +209,13 @@ impl TaskBuilder {
     ) -> Result<Vec<SubmittedTask>, CallError> {
         let list = [&b"["[..], &requests.join(&b','), b"]"].concat();
         let accepted: Vec<AcceptedView> = self.send(connection, list).await?;
-        Ok(accepted.iter().map(|view| self.client.attach(&view.task_id)).collect())
+        Ok(accepted.iter().map(|view| self.submitted(view)).collect())
+    }
+
+    fn submitted(&self, accepted: &AcceptedView) -> SubmittedTask {
+        let mut task = self.client.attach(&accepted.task_id);
+        task.may_be_shared = self.fields.contains_key(KEY_FIELD);
+        task
     }
 
     /// Sends a submit. If the node goes away before it answers, it may have accepted the tasks. The request is therefore

@@ -2,6 +2,7 @@
 
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::client::ClientError;
+use rc_node_model::task::error::{ErrorClass, TaskError};
 use std::path::PathBuf;
 
 /// A request or a task has failed.
@@ -66,6 +67,22 @@ pub enum CallError {
         /// The field that differs, and how.
         why: String,
     },
+    /// The source or the target of a blob has failed.
+    #[error(transparent)]
+    Io(std::io::Error),
+    /// A handler cannot wait for a subtask, because too many tasks on its device do so already.
+    #[error("{0}")]
+    TooManyWaiting(String),
+}
+
+impl From<CallError> for TaskError {
+    /// A failed subtask has had its retries, so its parent fails with a class that is not retried.
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::TooManyWaiting(why) => Self::new(ErrorClass::ResourceExhausted, why),
+            error => Self::from_error(&error),
+        }
+    }
 }
 
 impl From<ClientError> for CallError {

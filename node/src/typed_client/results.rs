@@ -1,5 +1,6 @@
 //! Runs a task for each of many inputs: submits them in groups, a limited number ahead of the results.
 
+use super::parent::wait_as_parent;
 use super::{CallError, SubmittedTask, TaskBuilder};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
@@ -63,8 +64,7 @@ async fn result_of<O: DeserializeOwned>(
     connection: Arc<Mutex<ApiClient>>,
 ) -> Result<O, CallError> {
     let task = task?;
-    let mut connection = connection.lock().await;
-    task.wait_on(&mut connection).await
+    wait_as_parent(&task, async { task.wait_on(&mut *connection.lock().await).await }).await
 }
 
 struct GroupSubmitter<'a> {
@@ -114,7 +114,7 @@ impl<'a> GroupSubmitter<'a> {
     async fn submit_first(&mut self, request: Vec<u8>) -> Result<SubmittedTask, CallError> {
         let task = self.builder.submit_request(&mut self.connection, request).await?;
 
-        if let Err(error) = task.ensure_device(&mut self.connection).await {
+        if let Err(error) = wait_as_parent(&task, task.ensure_device(&mut self.connection)).await {
             // Drops the remaining inputs, so that the results end after this error.
             self.requests = stream::empty().boxed();
             return Err(error);

@@ -1,5 +1,6 @@
 //! Waits for one task, follows its progress, and cancels it. Every wait outlasts a restart of the node.
 
+use super::parent::wait_as_parent;
 use super::{CallError, Client};
 use rc_node_base::parse_error::json_cause;
 use rc_node_client::client::ApiClient;
@@ -17,8 +18,10 @@ const PLACEMENT_POLL_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SubmittedTask {
-    client: Client,
+    pub(super) client: Client,
     id: String,
+    /// Others may wait for the task, too: it has an idempotency key, or this client has not submitted it.
+    pub(super) may_be_shared: bool,
 }
 
 /// A handler's report through [`TaskContext::progress`](crate::TaskContext::progress).
@@ -35,7 +38,7 @@ pub struct TaskProgress {
 
 impl SubmittedTask {
     pub(super) fn new(client: Client, id: String) -> Self {
-        Self { client, id }
+        Self { client, id, may_be_shared: true }
     }
 
     /// The id, as `rc-node show` and [`Client::attach`] take it.
@@ -49,7 +52,7 @@ impl SubmittedTask {
     /// # Errors
     /// The task has failed or was cancelled, its result is not an `O`, or the node has been away for a minute.
     pub async fn wait<O: DeserializeOwned>(&self) -> Result<O, CallError> {
-        self.wait_on(&mut self.client.connection()).await
+        wait_as_parent(self, self.wait_on(&mut self.client.connection())).await
     }
 
     /// Like [`wait`](Self::wait), and calls `report` for each new progress report. Quick reports may be skipped, and
@@ -58,6 +61,13 @@ impl SubmittedTask {
     /// # Errors
     /// As [`wait`](Self::wait).
     pub async fn wait_with_progress<O: DeserializeOwned>(
+        &self,
+        report: impl FnMut(&TaskProgress),
+    ) -> Result<O, CallError> {
+        wait_as_parent(self, self.follow_progress(report)).await
+    }
+
+    async fn follow_progress<O: DeserializeOwned>(
         &self,
         mut report: impl FnMut(&TaskProgress),
     ) -> Result<O, CallError> {

@@ -3,6 +3,7 @@
 
 mod custom;
 mod embedded;
+mod handlers;
 mod orphans;
 mod python_eval;
 mod typed;

@@ -37,7 +37,7 @@ async fn double(text: String, _: TaskContext) -> Result<String, TaskError> {
     Ok(text.repeat(2))
 }
 
-fn config(dir: &Path) -> NodeConfig {
+pub(crate) fn config(dir: &Path) -> NodeConfig {
     let mut config = NodeConfig::new(dir, "attic");
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
     config.mdns = false;
@@ -67,7 +67,7 @@ async fn get(dir: &TempDir, path: &str) -> Value {
     rc_node::client::ApiClient::new(&socket).get(path).await.expect("the node answers")
 }
 
-fn failure<O: std::fmt::Debug>(result: Result<O, CallError>) -> [String; 2] {
+pub(crate) fn failure<O: std::fmt::Debug>(result: Result<O, CallError>) -> [String; 2] {
     match result {
         Err(CallError::Failed { class, message, .. }) => [class, message],
         other => panic!("the task did not fail: {other:?}"),
