@@ -56,6 +56,7 @@ const ALLOWED: &str = "
     view:       base model sandbox scheduler streams
     volumes:    base checkpoint model sandbox scheduler store streams
     workdirs:   base model sandbox scheduler streams undo
+    worker:
     p2p:        membership
     membership:
     scheduler:

@@ -57,7 +57,7 @@ fn no_comment_has_an_example_that_would_never_run() {
         fences.step_by(2).any(|(_, language)| !["text", "sh"].contains(&language))
     };
     let files = sources().into_iter().filter(|(_, text)| has_example(text)).map(|(name, _)| name);
-    let with_doctests = ["node/src/", "p2p/src/", "scheduler/src/"];
+    let with_doctests = ["node/src/", "node/client/worker/src/", "p2p/src/", "scheduler/src/"];
     let files = files.filter(|name| !with_doctests.iter().any(|folder| name.starts_with(folder)));
     complain("the crate has `doctest = false`; put the code into a test or into examples/", files.collect());
 }
