@@ -12,7 +12,7 @@ use rc_rig::manual;
 /// Lists in which readers look something up. They need no example.
 const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary", "limits", "systems"];
 /// Pages whose first example needs more than three hosts, each with the test that runs it.
-const RUN_ELSEWHERE: [(&str, &str); 7] = [
+const RUN_ELSEWHERE: [(&str, &str); 8] = [
     ("images", "tests/e2e/software/images.rs"),
     ("away-from-home", "tests/lan/network/away.rs"),
     ("celery", "node/python/tests/integrations/test_celery.py"),
@@ -20,6 +20,7 @@ const RUN_ELSEWHERE: [(&str, &str); 7] = [
     ("python", "node/python/tests/test_embedded.py"),
     ("executor", "node/python/tests/test_embedded.py"),
     ("rust", ".ci/outside-crate"),
+    ("rust-workers", ".ci/outside-crate"),
 ];
 
 /// The first example of each page for users, unless another test runs it.

@@ -173,7 +173,8 @@ pub static PAGES: &[ManualPage] = pages! {
     }
     "Reference: programs" in "reference/programs" {
         "python": "a client for the cluster"
-        "rust": "your own task types and a typed client"
+        "rust-workers": "offer Rust functions to a stock node"
+        "rust": "a typed client, and a node with your own task types"
         "executor": "a pool of processes that spans the cluster"
         "celery": "the tasks of an existing application"
         "temporal": "the activities of a workflow"
