@@ -5,21 +5,19 @@
 
 mod device_path;
 pub mod env_file;
-mod error;
 pub mod guess;
 pub mod input;
 mod naming;
-pub mod replacement;
 mod sent;
 pub mod software_lists;
 mod spec;
-pub mod template;
 pub mod values;
 pub mod variables;
 
 pub use device_path::DevicePath;
-pub use error::MapError;
 pub use naming::{input_name, path_and_name};
+pub use rc_node_model::command::map_error::MapError;
+pub use rc_node_model::command::{replacement, template};
 pub(crate) use sent::sent_files;
 pub use sent::{NO_HASH, SentFile, find_twins, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs, data_origin};

@@ -2,7 +2,6 @@
 //!
 //! [`rc_node_guess`] reads the command's words; these modules compare its guesses with the inputs and the disk.
 
-mod line;
 mod names;
 mod payload;
 

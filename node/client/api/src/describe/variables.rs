@@ -8,17 +8,7 @@ use rc_node_guess::shell::ShellLine;
 use rc_node_guess::shell::values::{WordUse, uses};
 use rc_node_guess::words::variables::unsent_variables;
 use rc_node_model::command::payload::CommandPayload;
-
-/// The notice for an unsent variable, if it is exported here.
-pub(super) fn notice_if_exported(name: &str) -> Option<String> {
-    // The device sets these, too. `unsent_variables` cannot skip them: `RC_` is only a prefix, and `HOME` has to count as
-    // unsent, because `map` has a notice of its own for it.
-    if name == "HOME" || name.starts_with("RC_") {
-        return None;
-    }
-
-    std::env::var_os(name).map(|_| format!("${name} does not go along; to send it, add --env {name}"))
-}
+use rc_node_model::command::template::notice_if_exported;
 
 impl CommandSpec {
     /// Notices about the exported variables that the shell line of a payload reads, and that do not go along.

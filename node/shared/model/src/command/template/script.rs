@@ -1,7 +1,7 @@
 //! Writes the script for a command and the names of its files.
 
 use super::CommandTemplate;
-use crate::describe::replacement::{FileNamePart, ReplacementString};
+use crate::command::replacement::{FileNamePart, ReplacementString};
 use rc_node_guess::shell::literal::{is_literal, is_plain_program};
 use rc_node_guess::shell::values::{assignment, edited, is_plain, quoted, reference};
 use rc_node_guess::shell::{ShellQuoting, ShellWord, WordPiece};

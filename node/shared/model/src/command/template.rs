@@ -1,14 +1,14 @@
 //! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
 //! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
 
+mod mentions;
 mod repeat;
 mod script;
 
 pub use rc_node_guess::shell::values::{assignment, quoted};
 
-use super::MapError;
+use super::map_error::MapError;
 use super::replacement::{FileNamePart, ReplacementString, UnknownString};
-use super::variables::notice_if_exported;
 use rc_node_guess::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use rc_node_guess::words::map_line::{backslashes_after_echo, leaves_background_programs};
 use rc_node_guess::words::variables::unsent_variables;
@@ -47,7 +47,7 @@ pub struct PathMention {
 #[derive(Clone, Debug)]
 pub struct CommandTemplate {
     command: String,
-    pub(crate) line: ShellLine<ReplacementString>,
+    line: ShellLine<ReplacementString>,
     /// The most files or single values that the command gets. With several lists, each combination counts once for each
     /// list.
     positions: usize,
@@ -59,6 +59,17 @@ pub struct CommandTemplate {
     repeated: Vec<Range<usize>>,
     /// Notices about replacement strings that GNU parallel treats in another way.
     notices: Vec<String>,
+}
+
+/// The notice for an unsent variable, if it is exported here.
+pub fn notice_if_exported(name: &str) -> Option<String> {
+    // The device sets these, too. `unsent_variables` cannot skip them: `RC_` is only a prefix, and `HOME` has to count as
+    // unsent, because `map` has a notice of its own for it.
+    if name == "HOME" || name.starts_with("RC_") {
+        return None;
+    }
+
+    std::env::var_os(name).map(|_| format!("${name} does not go along; to send it, add --env {name}"))
 }
 
 /// Whether a word contains a replacement string for which `is_wanted` holds.

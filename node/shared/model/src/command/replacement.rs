@@ -1,6 +1,6 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
-use super::MapError;
+use super::map_error::MapError;
 use rc_node_guess::shell::values::{WordEdit, edited};
 use std::ops::Range;
 
