@@ -63,6 +63,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("past_time", rc_node_base::calendar::past_time::fuzz_parse),
     ("configuration", configuration),
     ("flow_file", flow_file),
+    ("file_job", file_job),
     ("holes", placeholders),
     ("shell_line", shell_line),
     ("sweep_table", rc_node_table::fuzz_tables),
@@ -174,6 +175,25 @@ fn outcome_body(bytes: &[u8]) {
         files.hashes().for_each(|hash| drop(files.get(&hash.to_string())));
     }
     rc_node_model::task::limits::SandboxOptions::of(bytes).tighten(rc_node_model::task::limits::TaskLimits::default());
+}
+
+/// A shell line and the names of files, one on each further line: as a request, and as a template with the names as values.
+fn file_job(bytes: &[u8]) {
+    use rc_node_model::api::{FileJobRequest, StoredTemplate, parse_json};
+    use serde_json::json;
+    let text = String::from_utf8_lossy(bytes);
+    let (line, names) = text.split_once('\n').unwrap_or((&text, ""));
+    let task = json!({ "task_type": "command", "payload": { "command": line } });
+    let files: Vec<_> = names.lines().map(|name| json!({ "name": name, "blob": "0".repeat(64) })).collect();
+
+    let request = json!({ "task": task, "files": files }).to_string();
+    let _ = parse_json::<FileJobRequest>(request.as_bytes()).and_then(FileJobRequest::into_job);
+
+    let flow = json!({ "takes_files": true, "variables": { "a": null }, "tasks": { "run": task } });
+    let run = json!({ "set": { "a": names }, "files": files }).to_string();
+    if let (Ok(template), Ok(run)) = (StoredTemplate::read(&flow.to_string()), parse_json(run.as_bytes())) {
+        let _ = template.job("name", &run, rc_node_model::flow::plan::GivenValues::Text);
+    }
 }
 
 /// A flow in each file format. An accepted flow must survive conversion to JSON.

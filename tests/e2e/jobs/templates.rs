@@ -1,4 +1,4 @@
-//! Tasks that the product creates for itself, such as those that store templates, are never the user's.
+//! Templates: they are checked when they are stored, may take files, and never count as tasks of the user.
 
 use crate::trio::{NAMES, PATIENCE, device, transcript};
 use insta::assert_snapshot;
@@ -102,4 +102,35 @@ fn a_template_that_could_never_run_is_not_stored() {
       why: the flow has no variable `tiem`; did you mean `time`?
       try: correct its name
     "#);
+}
+
+#[test]
+fn a_template_runs_for_each_file_of_the_command_line() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, NAMES[0], &["--allow", "command"]);
+    node.start();
+    let files = ["spring", "summer"].map(|folder| {
+        let file = dir.path().join(folder).join("a b.txt");
+        fs::create_dir(dir.path().join(folder)).and_then(|()| fs::write(&file, folder)).expect("room");
+        file.to_str().expect("UTF-8").to_owned()
+    });
+
+    let line = "echo $(cat {}) {{word}} > out/{/}";
+    assert_eq!(node.say(&["template", "add", "sign", "--command", line]).code, 0);
+    let said = node.say(&["template", "run", "sign", &files[0], &files[1], "--set", "word=$HOME", "--wait"]);
+    assert_eq!(said.code, 0, "{said:?}");
+
+    let fetched = node.command(&["batch", "files", "sign"]).current_dir(dir.path()).output().expect("an end");
+    assert!(fetched.status.success(), "{fetched:?}");
+    let read = |name: &str| fs::read_to_string(dir.path().join("out").join(name)).expect(name);
+    assert_eq!([read("a b.txt"), read("a b-2.txt")], ["spring $HOME\n", "summer $HOME\n"]);
+
+    for (words, why) in [
+        (&["template", "run", "sign"][..], "template run sign FILE"),
+        (&["template", "run", "sign", &files[0]], "the variable `word` has no value"),
+        (&["template", "add", "nested", "--command", "sh -c 'wc {}'"], "could run as commands"),
+    ] {
+        let said = node.say(words);
+        assert!(said.code == 2 && said.err.contains(why), "{said:?}");
+    }
 }

@@ -52,6 +52,8 @@ fn a_member_that_is_not_named_neither_uses_nor_changes_a_secret() {
     for words in [&["template", "run", "nightly"][..], &["schedule", "add", "x", "@yearly", "--template", "nightly"]] {
         assert_fails(&attic.say(words), "stored on a device that may not use KEY");
     }
+    let refused = call(attic, "POST", "/v1/templates/nightly/run", &json!({}));
+    assert!(refused.to_string().contains("stored on a device that may not use KEY"), "{refused:#}");
 
     // The entry of the secret is cancelled, and a later one of another author takes its place.
     let dir = tempfile::tempdir().expect("a directory");

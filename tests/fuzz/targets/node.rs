@@ -391,6 +391,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 "tasks: {a: &a {task_type: echo, each: [1, ~]}, b: *a}\ngroups: {g: [a, b]}\nchains: [[g, c]]\n",
             ])
         },
+        "file_job" => || texts(&["magick {} -resize {{a}} 'out/{/.}-{#}.png' <(ls *)\nimage.jpg\nimage.jpg\n-$(a b)'"]),
         "past_time" => {
             || texts(&["yesterday 6pm", "2026-05-01T18:00", "9999-12-31 24:00", "2h ago", "2026-05-01T18:00:05Z"])
         }

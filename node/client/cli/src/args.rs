@@ -22,7 +22,7 @@ pub(super) use cluster::{
     DemoArgs, DoctorArgs, InviteArgs, JoinArgs, LeaveArgs, NameArgs, OpenArgs, PeersArgs, StatusArgs,
 };
 pub(super) use events::EventsArgs;
-pub(super) use flow::{FlowArgs, FlowVerb, RunFlags, SetFlags, TemplateArgs, TemplateVerb};
+pub(super) use flow::{FlowArgs, FlowVerb, RunFlags, SetFlags, TemplateArgs, TemplateLine, TemplateVerb};
 pub(super) use map::{EachFileFlags, MapArgs, WatchArgs};
 #[cfg(feature = "mcp")]
 pub(super) use mcp::McpArgs;

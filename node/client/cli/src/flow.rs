@@ -23,7 +23,7 @@ use files::FlowFiles;
 use rc_node_client::ClientPolicy;
 use rc_node_client::prepare::InputStager;
 use rc_node_model::api as model;
-use rc_node_model::api::{BUILT_IN_TYPES, FlowView, flow_tasks};
+use rc_node_model::api::{BUILT_IN_TYPES, BatchAccepted, FlowView, StoredTemplate, flow_tasks};
 use rc_node_model::flow::plan::{PlanningError, set_of, without};
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{
@@ -124,8 +124,7 @@ pub(crate) async fn read_template(paths: &NodePaths, file: &str) -> Result<Docum
     let refused = |refused: FlowFileError| not_valid(&format!("{}:{refused}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
     files::expand_software(&mut root, file, Some(paths))?;
-    let tasks =
-        FlowDefinition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
+    let tasks = StoredTemplate::new(root.clone()).and_then(|template| template.check()).map_err(refused)?;
     check_types(Some(paths.clone()), file, &tasks).await?;
     Ok(root)
 }
@@ -209,19 +208,43 @@ pub(crate) async fn run(
     let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
     prepared.note_submission(paths, &accepted.batch_id);
 
+    let kind = if has_folder { RunKind::FlowWithFolder } else { RunKind::Flow };
+    follow(paths, session, accepted, began, kind, flags).await
+}
+
+/// The kind of job that a flow or a template has become.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RunKind {
+    Flow,
+    /// A flow with `--here`, whose files are written to the current directory.
+    FlowWithFolder,
+    /// The batch of a template that takes files.
+    Batch,
+}
+
+/// Prints the id of an accepted job, waits for it on request, and returns the exit code.
+pub(crate) async fn follow(
+    paths: &NodePaths,
+    session: &mut NodeSession,
+    accepted: BatchAccepted,
+    began: Option<Instant>,
+    kind: RunKind,
+    flags: &RunFlags,
+) -> Result<u8, CliError> {
+    let noun = if kind == RunKind::Batch { "batch" } else { "flow" };
     let mut output = FormatPrinter::stdout(flags.submission.output.output);
-    let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
+    let Some(timeout) = report_accepted(&accepted, &flags.submission, noun, &mut output)? else {
         return Ok(accepted_code(&accepted));
     };
     let id = &accepted.batch_id;
     let ended = match output.format() {
-        OutputFormat::Id => wait_silently(session, id, timeout, "flow").await,
+        OutputFormat::Id => wait_silently(session, id, timeout, noun).await,
         _ => shown_when_over(session, id, timeout, JobDetails::AfterFailure, &mut output).await,
     };
-    let code = ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node wait {id}")))?;
+    let code = ended.map_err(|error| error.while_waiting(&format!("{noun} {id}"), &format!("rc-node wait {id}")))?;
 
     let ending = JobEnding { id: accepted.batch_id, code, began };
-    if has_folder {
+    if kind == RunKind::FlowWithFolder {
         ending.fetch_files(paths, session, BackupFlag::default()).await
     } else {
         Ok(ending.leave_files(session).await)

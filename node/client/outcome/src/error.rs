@@ -283,6 +283,7 @@ impl From<ApiProblem> for CliError {
             ) => ExitKind::NotFound,
             Some(ErrorCode::Unauthorized | ErrorCode::Forbidden) => ExitKind::NotAllowed,
             None if &*problem.code == rc_node_model::problem::TARGET_NOT_FOUND => ExitKind::NotFound,
+            None if &*problem.code == rc_node_model::problem::TEMPLATE_NOT_FOUND => ExitKind::NotFound,
             None if &*problem.code == rc_node_model::problem::MAY_NOT_NOTIFY => ExitKind::NotAllowed,
             None if &*problem.code == rc_node_model::problem::RESULT_PRIVATE => ExitKind::NotAllowed,
             Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,

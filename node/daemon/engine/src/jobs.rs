@@ -21,6 +21,7 @@ pub mod search;
 mod single;
 mod submit;
 mod target;
+mod template;
 mod time_left;
 mod timeline;
 

@@ -3,9 +3,10 @@
 //! it.
 
 mod advice;
+pub(super) mod templates_only;
 
 use super::bridge::{self, TaskBridge};
-use super::page::{BrowserSession, WebPage};
+use super::page::{BrowserRights, BrowserSession, WebPage};
 use super::serve::FromLoopback;
 use super::token::ApiToken;
 use axum::extract::{Request, State};
@@ -15,6 +16,7 @@ use axum::response::{IntoResponse, Response};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use std::net::IpAddr;
 use std::sync::Arc;
+use templates_only::TemplateBrowser;
 
 /// The secrets that let requests in, and what they are for.
 #[derive(Clone)]
@@ -27,7 +29,7 @@ pub(super) struct AccessSecrets {
 }
 
 /// Passes the request on, or refuses it.
-pub(super) async fn check(State(keys): State<AccessSecrets>, request: Request, next: Next) -> Response {
+pub(super) async fn check(State(keys): State<AccessSecrets>, mut request: Request, next: Next) -> Response {
     if let Some(port) = keys.bridge.port()
         && is_older(request.uri().path())
         && is_near(&request)
@@ -37,7 +39,12 @@ pub(super) async fn check(State(keys): State<AccessSecrets>, request: Request, n
         return bridge::forward(request, port).await.into_response();
     }
     match allow(&keys, &request) {
-        Ok(()) => next.run(request).await,
+        Ok(session) => {
+            if let Some(session) = session.filter(|session| session.rights() == BrowserRights::Templates) {
+                request.extensions_mut().insert(TemplateBrowser(session));
+            }
+            next.run(request).await
+        }
         Err(mut problem) => {
             let is_unauthorized = &*problem.code == ErrorCode::Unauthorized.word();
             let has_wrong_token = is_unauthorized && matches!(bearer_token(request.headers()), Ok(Some(_)));
@@ -102,24 +109,28 @@ fn allow_browser(session: &BrowserSession, request: &Request, questions: &[&str]
     if !matches!(site, None | Some("same-origin" | "none")) {
         return Err(ApiProblem::new(ErrorCode::Forbidden, "the request comes from another web page"));
     }
-    if session.read_only && is_change(request, questions) {
+    if session.rights() == BrowserRights::ReadOnly && is_change(request, questions) {
         return Err(ApiProblem::new(ErrorCode::ReadOnly, "it was signed in with --read-only")
             .hint("`rc-node open` signs in a browser that may change things"));
     }
     Ok(())
 }
 
-fn allow(AccessSecrets { token, page, questions, .. }: &AccessSecrets, request: &Request) -> Result<(), ApiProblem> {
+/// Whether the request may come in. Returns the session if a browser's cookie has let it in.
+fn allow(
+    AccessSecrets { token, page, questions, .. }: &AccessSecrets,
+    request: &Request,
+) -> Result<Option<BrowserSession>, ApiProblem> {
     from_here(request)?;
     let headers = request.headers();
     let shown = bearer_token(headers)?;
     let is_open = token.opens_tasks() && is_older(request.uri().path()) && is_near(request);
     let why = match shown {
-        Some(text) if token.matches(text.trim()) => return Ok(()),
+        Some(text) if token.matches(text.trim()) => return Ok(None),
         Some(_) => "the token is wrong",
-        None if is_open => return Ok(()),
+        None if is_open => return Ok(None),
         None => match page.session(headers, is_near(request)) {
-            Some(session) => return allow_browser(&session, request, questions),
+            Some(session) => return allow_browser(&session, request, questions).map(|()| Some(session)),
             None => "there is no `Authorization: Bearer …` header",
         },
     };

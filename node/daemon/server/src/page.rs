@@ -4,7 +4,7 @@ mod files;
 mod sessions;
 
 pub(super) use files::answer;
-pub(super) use sessions::{BrowserSession, CODE_TTL, NewSession, SESSION_TTL};
+pub(super) use sessions::{BrowserRights, BrowserSession, CODE_TTL, NewSession, SESSION_TTL};
 
 use axum::http::{HeaderMap, header};
 use rc_node_base::locks::locked;

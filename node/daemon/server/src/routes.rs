@@ -33,6 +33,7 @@ mod stats;
 mod stores;
 mod submit;
 mod tasks;
+mod templates;
 mod volumes;
 mod wait;
 mod workers;
@@ -102,6 +103,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         stores::register,
         submit::register,
         tasks::register,
+        templates::register,
         volumes::register,
         wait::register,
         workers::register,
@@ -139,6 +141,7 @@ pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken, manual: &'sta
     let mut table = table();
     docs::register(&mut table, manual);
     let common = common(&mut table).merge(invitations::for_browsers(&app));
+    let common = common.layer(middleware::from_fn_with_state(app.clone(), guard::templates_only::limit::<N>));
     let common = common.layer(middleware::from_fn_with_state(keys, guard::check));
     finish(
         common.merge(

@@ -88,6 +88,7 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         ("post", "/v1/tasks" | "/v1/batches" | "/v1/flows" | "/v1/schedules/{name}/run" | "/v1/shutdown") => {
             ("202", &[JSON])
         }
+        ("post", "/v1/templates/{name}/run" | "/v1/file-jobs") => ("202", &[JSON]),
         ("post" | "put", "/v1/blobs" | "/v1/directories" | "/v1/schedules") => ("201", &[JSON]),
         ("delete", "/v1/blobs/{hash}") => ("204", &[]),
         ("get", "/v1/blobs/{hash}") => ("200", &[BYTES]),
@@ -112,6 +113,7 @@ fn part(name: &str, path: &str) -> Value {
         "device" => ("a name, an id, or its first characters if they are unique", ""),
         "order" => ("`pause`, `resume`, `drain` or `undrain`", "resume"),
         "hash" => ("the hash of a blob", ""),
+        "name" if path.contains("/templates/") => ("the name of a template", ""),
         "name" => ("the name of a schedule", ""),
         "file" => ("the name of a file", "app.js"),
         "topic" => ("the name of a page", "tasks"),
@@ -128,7 +130,8 @@ fn part(name: &str, path: &str) -> Value {
 
 /// Headers that a request may have.
 fn headers(method: &str, path: &str) -> Vec<Value> {
-    let submits = method == "post" && matches!(path, "/v1/tasks" | "/v1/batches" | "/v1/flows");
+    let submits = method == "post"
+        && matches!(path, "/v1/tasks" | "/v1/batches" | "/v1/flows" | "/v1/templates/{name}/run" | "/v1/file-jobs");
     let all = [
         ("Idempotency-Key", "the same key returns what the first request submitted", submits),
         ("traceparent", "the trace that the tasks belong to", submits),
@@ -172,7 +175,8 @@ fn operation(
     let mut parameters: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).map(|name| part(name, path)).collect();
     parameters.extend(row.query.iter().flat_map(|shape| query(&shape(queries))));
     // These routes share the query of single tasks, and refuse this part of it.
-    parameters.retain(|field| field["name"] != "wait" || !matches!(path, "/v1/batches" | "/v1/flows"));
+    let submits_many = matches!(path, "/v1/batches" | "/v1/flows" | "/v1/templates/{name}/run");
+    parameters.retain(|field| field["name"] != "wait" || !submits_many);
     parameters.extend(headers(method, path));
 
     let (status, kinds) = success(method, path);

@@ -118,6 +118,10 @@ pub const SECRET_NOT_FOUND: &str = "secret_not_found";
 pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
 /// The code for a name that no target of notifications has.
 pub const TARGET_NOT_FOUND: &str = "target_not_found";
+/// The code for a name that no template has.
+pub const TEMPLATE_NOT_FOUND: &str = "template_not_found";
+/// The code for a request that a browser which may only run templates has no right to.
+pub const TEMPLATES_ONLY: &str = "templates_only";
 /// The code for a device that has no part in the cluster's notifications.
 pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
 /// The code for a result that a guest may not read.
@@ -213,6 +217,20 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn target_not_found() -> Self {
         Self::new(ErrorCode::NotFound, "").named(TARGET_NOT_FOUND, "there is no such target")
+    }
+
+    /// No template has this name.
+    #[doc(hidden)]
+    pub fn template_not_found(detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(TEMPLATE_NOT_FOUND, "there is no such template")
+    }
+
+    /// The browser may only run templates, and follow the jobs that it has started.
+    #[doc(hidden)]
+    pub fn templates_only() -> Self {
+        Self::new(ErrorCode::ReadOnly, "it sees only the jobs that it has started")
+            .named(TEMPLATES_ONLY, "this browser may only run templates")
+            .hint("`rc-node open` signs in a browser with all rights")
     }
 
     /// This device is a guest, and the result is that of another device's private task.

@@ -16,6 +16,7 @@ mod services;
 mod software;
 mod stores;
 mod tasks;
+mod templates;
 mod volumes;
 mod workers;
 
@@ -35,6 +36,7 @@ pub use services::*;
 pub use software::*;
 pub use stores::*;
 pub use tasks::*;
+pub use templates::*;
 pub use volumes::*;
 pub use workers::*;
 
@@ -58,6 +60,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         software::descriptions,
         stores::descriptions,
         tasks::descriptions,
+        templates::descriptions,
         volumes::descriptions,
         workers::descriptions,
     ];

@@ -59,6 +59,7 @@ pub(crate) struct InviteArgs {
 Examples:
   rc-node open                 in this device's browser, signed in
   rc-node open --phone         print a QR code that signs a phone in
+  rc-node open --phone --templates-only    the same for somebody who may only run templates
   rc-node open --list          list the signed-in browsers
   rc-node open --end all       sign them all out
 For a phone, first run `rc-node config set page lan`.")]
@@ -69,6 +70,9 @@ pub(crate) struct OpenArgs {
     /// Let the browser look, but change nothing
     #[arg(long)]
     pub(crate) read_only: bool,
+    /// Let the browser run templates and see its own jobs, and nothing else
+    #[arg(long, conflicts_with_all = ["read_only", "list", "end"])]
+    pub(crate) templates_only: bool,
     /// Print the address instead of opening a browser
     #[arg(long)]
     pub(crate) print: bool,

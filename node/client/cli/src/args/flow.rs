@@ -101,6 +101,8 @@ pub(crate) enum FlowVerb {
 Examples:
   rc-node template add count count.toml
   rc-node template run count --set dir=/etc --wait
+  rc-node template add compress --command 'gzip {}'
+  rc-node template run compress *.log --wait
   rc-node template ls
   rc-node template rm count
 `rc-node flow --help` shows such a file.")]
@@ -111,22 +113,34 @@ pub(crate) struct TemplateArgs {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum TemplateVerb {
-    /// Store a flow in the cluster under a name, replacing one of the same name
-    #[command(after_help = "Example:\n  rc-node template add count count.toml")]
+    /// Store a flow or a command in the cluster under a name, replacing one of the same name
+    #[command(after_help = "\
+Examples:
+  rc-node template add count count.toml
+  rc-node template add shrink --with imagemagick --set size=1200 --command 'magick {} -resize {{size}} small/{/}'
+The web page shows each template as a form.")]
     Add {
         /// The template's name
         name: String,
         /// The flow in TOML, YAML or JSON; - is standard input
-        #[arg(value_name = "FILE")]
-        file: String,
+        #[arg(value_name = "FILE", required_unless_present = "command")]
+        file: Option<String>,
+        #[command(flatten)]
+        line: TemplateLine,
         #[command(flatten)]
         software: FlowSoftware,
     },
     /// Submit a stored flow and print its id
-    #[command(after_help = "Example:\n  rc-node template run count --set dir=/etc --wait")]
+    #[command(after_help = "\
+Examples:
+  rc-node template run count --set dir=/etc --wait
+  rc-node template run shrink photos/*.jpg --wait")]
     Run {
         /// The template's name
         name: String,
+        /// The files for a template that takes files
+        #[arg(value_name = "FILE", conflicts_with_all = ["submitter", "with"])]
+        files: Vec<std::path::PathBuf>,
         #[command(flatten)]
         set: SetFlags,
         #[command(flatten)]
@@ -153,6 +167,20 @@ pub(crate) enum TemplateVerb {
         /// The template's name
         name: String,
     },
+}
+
+/// The flags that describe a template without a flow's file.
+#[derive(Args, Debug)]
+pub(crate) struct TemplateLine {
+    /// A shell line that takes files, in place of a flow; with {} it runs for each file, as in `map`
+    #[arg(long, value_name = "LINE", conflicts_with = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) command: Option<String>,
+    /// The default value for {{KEY}} in that line; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "file")]
+    pub(crate) set: Vec<String>,
+    /// The text above that line's form on the web page
+    #[arg(long, value_name = "TEXT", conflicts_with = "file")]
+    pub(crate) description: Option<String>,
 }
 
 #[derive(Args, Debug)]

@@ -9,8 +9,8 @@ use crate::operations::known_devices::KnownDevices;
 use crate::submit::SubmitOptions;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{
-    BatchAccepted, BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, InvalidRequest, TaskView, extra_name,
-    flow_tasks, parse_flow,
+    BatchAccepted, BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, InvalidRequest, TaskRequest, TaskView,
+    extra_name, flow_tasks, parse_flow,
 };
 use rc_node_model::flow::FlowFileError;
 use rc_node_model::job::JobKind;
@@ -24,19 +24,30 @@ impl<N: NodeApi> JobOperations<'_, N> {
     /// Submits the flow that `body` has as JSON, as a whole or not at all.
     pub async fn submit_flow(&self, body: Vec<u8>, options: &SubmitOptions<'_>) -> Result<BatchAccepted, ApiProblem> {
         // A short flow may have many tasks.
-        let (head, requests, names) = compute(usize::MAX, move || {
+        let (head, requests) = compute(usize::MAX, move || {
             let plan = parse_flow(&body)?;
             let head = BatchHead::new(plan.name.clone(), plan.description.clone(), true)?;
             let refused =
                 |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
             let requests = flow_tasks(&plan).map_err(refused)?;
-            Ok::<_, InvalidRequest>((head, requests, Vec::from_iter(plan.tasks.into_iter().map(|task| task.name))))
+            Ok::<_, InvalidRequest>((head, requests))
         })?;
+        self.submit_named(head, requests, options).await
+    }
+
+    /// Submits tasks as one job. An error names its task.
+    pub(super) async fn submit_named(
+        &self,
+        head: BatchHead,
+        tasks: Vec<TaskRequest>,
+        options: &SubmitOptions<'_>,
+    ) -> Result<BatchAccepted, ApiProblem> {
+        let names: Vec<_> = tasks.iter().map(|task| task.name.clone().unwrap_or_default()).collect();
         let of = |error: InvalidRequest, index: usize| {
             let field = names.get(index).map_or_else(String::new, |name| format!("tasks.{name}."));
             InvalidRequest { field: format!("{field}{}", error.field), ..error }
         };
-        accept_batch(self.cluster, requests, head, options, &of).await
+        accept_batch(self.cluster, tasks, head, options, &of).await
     }
 
     /// The newest flows.

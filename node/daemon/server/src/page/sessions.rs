@@ -21,6 +21,20 @@ const SESSIONS_MAX: usize = 32;
 /// How long a browser stays signed in.
 pub(crate) const SESSION_TTL: Duration = Duration::from_secs(90 * 24 * 3_600);
 
+/// Most jobs that a browser which may only run templates can follow; a new one replaces the oldest.
+const JOBS_MAX: usize = 30;
+
+/// The things that a browser may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BrowserRights {
+    /// All that the token allows.
+    Full,
+    /// See everything, and change nothing.
+    ReadOnly,
+    /// Run templates, and follow the jobs that it has started.
+    Templates,
+}
+
 /// A signed-in browser.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BrowserSession {
@@ -29,8 +43,13 @@ pub(crate) struct BrowserSession {
     hash: String,
     /// Program and system, as the browser names them.
     pub(crate) browser: String,
-    /// Whether it may only look.
-    pub(crate) read_only: bool,
+    /// Also set with `templates_only`, so that an older version lets such a browser change nothing.
+    read_only: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    templates_only: bool,
+    /// With `templates_only`: the ids of the jobs that it has started, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    jobs: Vec<String>,
     pub(crate) since_ms: u64,
     /// The hash of its key for invitations, if it got one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,6 +57,19 @@ pub(crate) struct BrowserSession {
 }
 
 impl BrowserSession {
+    pub(crate) const fn rights(&self) -> BrowserRights {
+        match (self.templates_only, self.read_only) {
+            (true, _) => BrowserRights::Templates,
+            (false, true) => BrowserRights::ReadOnly,
+            (false, false) => BrowserRights::Full,
+        }
+    }
+
+    /// Whether the job with this whole id is among those that [were noted](BrowserSessions::note_job).
+    pub(crate) fn has_started(&self, job: &str) -> bool {
+        self.jobs.iter().any(|own| own == job)
+    }
+
     /// Whether this is the browser's key for invitations.
     pub(crate) fn has_invite_key(&self, key: &str) -> bool {
         self.invite_hash.as_deref().is_some_and(|own| is_hash_of(own, key))
@@ -56,7 +88,7 @@ pub(crate) struct NewSession {
 struct OneTimeCode {
     hash: blake3::Hash,
     made: Instant,
-    read_only: bool,
+    rights: BrowserRights,
 }
 
 /// The codes and sessions of a node.
@@ -85,13 +117,13 @@ impl BrowserSessions {
     }
 
     /// Creates a code that signs one browser in.
-    pub(crate) fn code(&mut self, read_only: bool) -> Result<String, getrandom::Error> {
+    pub(crate) fn code(&mut self, rights: BrowserRights) -> Result<String, getrandom::Error> {
         let (code, hash) = secret()?;
         self.codes.retain(|code| code.made.elapsed() < CODE_TTL);
         if self.codes.len() >= CODES_MAX {
             self.codes.remove(0);
         }
-        self.codes.push(OneTimeCode { hash, made: Instant::now(), read_only });
+        self.codes.push(OneTimeCode { hash, made: Instant::now(), rights });
         Ok(code)
     }
 
@@ -105,17 +137,27 @@ impl BrowserSessions {
         let hash = hash(code);
         let place = self.codes.iter().position(|code| code.hash == hash && code.made.elapsed() < CODE_TTL)?;
         let code = self.codes.remove(place);
-        Some(self.start(code.read_only, browser, is_private))
+        Some(self.start(code.rights, browser, is_private))
     }
 
-    fn start(&mut self, read_only: bool, browser: &str, is_private: bool) -> Result<NewSession, SignInError> {
+    fn start(&mut self, rights: BrowserRights, browser: &str, is_private: bool) -> Result<NewSession, SignInError> {
         let (cookie, hash) = secret()?;
         let hash = hash.to_hex().to_string();
         let id = hash[..8].to_owned();
         let since_ms = clock::now().wall_ms;
+        let read_only = rights != BrowserRights::Full;
         let (invite_key, invite_hash) = (is_private && !read_only).then(secret).transpose()?.unzip();
         let invite_hash = invite_hash.map(|hash| hash.to_hex().to_string());
-        let session = BrowserSession { id, hash, browser: browser.to_owned(), read_only, since_ms, invite_hash };
+        let session = BrowserSession {
+            id,
+            hash,
+            browser: browser.to_owned(),
+            read_only,
+            templates_only: rights == BrowserRights::Templates,
+            jobs: Vec::new(),
+            since_ms,
+            invite_hash,
+        };
         if self.known.len() >= SESSIONS_MAX {
             self.known.remove(0);
         }
@@ -127,6 +169,16 @@ impl BrowserSessions {
     /// The session of a cookie.
     pub(super) fn find(&self, text: &str) -> Option<BrowserSession> {
         self.known.iter().find(|session| is_hash_of(&session.hash, text)).filter(|session| !is_over(session)).cloned()
+    }
+
+    /// Notes that the browser with this id has started a job.
+    pub(crate) fn note_job(&mut self, id: &str, job: String) -> std::io::Result<()> {
+        let Some(session) = self.known.iter_mut().find(|session| session.id == id) else { return Ok(()) };
+        if session.jobs.len() >= JOBS_MAX {
+            session.jobs.remove(0);
+        }
+        session.jobs.push(job);
+        self.save()
     }
 
     /// The browsers that are signed in, the oldest first.
@@ -190,7 +242,7 @@ mod tests {
     fn a_code_signs_one_browser_in() {
         let dir = tempfile::tempdir().unwrap();
         let mut sessions = BrowserSessions::load(dir.path());
-        let code = sessions.code(true).unwrap();
+        let code = sessions.code(BrowserRights::ReadOnly).unwrap();
         assert!(sessions.sign_in("AAAA", "x", true).is_none());
         let signed_in = sessions.sign_in(&code.to_lowercase(), "Firefox", true).expect("a valid code").unwrap();
         let NewSession { cookie: secret, session, .. } = signed_in;
@@ -209,12 +261,14 @@ mod tests {
     fn only_a_private_browser_that_may_change_things_gets_a_key_for_invitations() {
         let dir = tempfile::tempdir().unwrap();
         let mut sessions = BrowserSessions::load(dir.path());
-        let mut sign_in = |read_only, is_private| {
-            let code = sessions.code(read_only).unwrap();
+        let mut sign_in = |rights, is_private| {
+            let code = sessions.code(rights).unwrap();
             sessions.sign_in(&code, "", is_private).unwrap().unwrap()
         };
-        assert!(sign_in(true, true).invite_key.is_none() && sign_in(false, false).invite_key.is_none());
-        let NewSession { cookie, invite_key, .. } = sign_in(false, true);
+        assert!(sign_in(BrowserRights::ReadOnly, true).invite_key.is_none());
+        assert!(sign_in(BrowserRights::Templates, true).invite_key.is_none());
+        assert!(sign_in(BrowserRights::Full, false).invite_key.is_none());
+        let NewSession { cookie, invite_key, .. } = sign_in(BrowserRights::Full, true);
         let key = invite_key.unwrap();
         let session = BrowserSessions::load(dir.path()).find(&cookie).unwrap();
         assert!(session.has_invite_key(&key) && !session.has_invite_key(&cookie));
@@ -222,16 +276,31 @@ mod tests {
     }
 
     #[test]
+    fn the_newest_jobs_of_all_browsers_outlast_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut sessions = BrowserSessions::load(dir.path());
+        let code = sessions.code(BrowserRights::Templates).unwrap();
+        let NewSession { cookie, session, .. } = sessions.sign_in(&code, "Firefox, Android", true).unwrap().unwrap();
+        let job = |number: usize| format!("{number:026}");
+        (0..=JOBS_MAX).for_each(|number| sessions.note_job(&session.id, job(number)).unwrap());
+
+        let session = BrowserSessions::load(dir.path()).find(&cookie).unwrap();
+        assert_eq!(session.rights(), BrowserRights::Templates);
+        assert!(!session.has_started(&job(0)) && session.has_started(&job(1)));
+        assert!(SESSIONS_MAX as u64 * dir.path().join(FILE).metadata().unwrap().len() < FILE_BYTES_MAX);
+    }
+
+    #[test]
     fn the_oldest_codes_and_sessions_make_room() {
         let dir = tempfile::tempdir().unwrap();
         let mut sessions = BrowserSessions::load(dir.path());
-        let first = sessions.code(false).unwrap();
+        let first = sessions.code(BrowserRights::Full).unwrap();
         for _ in 0..CODES_MAX {
-            sessions.code(false).unwrap();
+            sessions.code(BrowserRights::Full).unwrap();
         }
         assert!(sessions.sign_in(&first, "", true).is_none());
         for number in 0..=SESSIONS_MAX {
-            let code = sessions.code(false).unwrap();
+            let code = sessions.code(BrowserRights::Full).unwrap();
             sessions.sign_in(&code, &number.to_string(), true).unwrap().unwrap();
         }
         let all = sessions.all();

@@ -3,12 +3,13 @@
 use super::submit;
 use super::tasks::TRACERESPONSE;
 use crate::body;
+use crate::guard::templates_only::TemplateBrowser;
 use crate::route_table::RouteTable;
 use crate::state::AppState;
-use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, header};
+use axum::{Extension, Json};
 use futures_util::StreamExt;
 use rc_node_base::blocking::compute;
 use rc_node_engine::handle::NodeApi;
@@ -69,8 +70,13 @@ pub(super) fn accepted_reply(accepted: BatchAccepted) -> AcceptedReply {
 pub(super) async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
+    browser: Option<Extension<TemplateBrowser>>,
 ) -> Result<Json<Vec<BatchView>>, ApiProblem> {
-    Ok(Json(app.jobs().list_batches(query?.0).await?))
+    let mut batches = app.jobs().list_batches(query?.0).await?;
+    if let Some(Extension(TemplateBrowser(session))) = browser {
+        batches.retain(|batch| session.has_started(&batch.batch_id));
+    }
+    Ok(Json(batches))
 }
 
 pub(super) async fn show<N: NodeApi>(

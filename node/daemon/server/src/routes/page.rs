@@ -1,7 +1,8 @@
 //! The page's files, signing in, and the list of signed-in browsers.
 
 use crate::guard;
-use crate::page::{BrowserSession, CODE_TTL, INVITE_KEY, NewSession, SESSION_TTL, answer};
+use crate::guard::templates_only::TemplateBrowser;
+use crate::page::{BrowserRights, BrowserSession, CODE_TTL, INVITE_KEY, NewSession, SESSION_TTL, answer};
 use crate::route_table::RouteTable;
 use crate::serve::FromLoopback;
 use crate::state::AppState;
@@ -54,7 +55,14 @@ pub(super) async fn codes<N: NodeApi>(
     let wanted: CodeRequest = if body.trim().is_empty() { CodeRequest::default() } else { read(&body)? };
     let open = app.page().reached(true)?;
     let host = if wanted.phone { open.in_network(&app.node().status().await?.listening)? } else { open.on_device() };
-    let code = open.sessions().code(wanted.read_only);
+    let rights = match (wanted.read_only, wanted.templates_only) {
+        (true, true) => return Err(InvalidRequest::new("templates_only", "cannot be combined with `read_only`").into()),
+        (true, false) => BrowserRights::ReadOnly,
+        (false, true) => BrowserRights::Templates,
+        (false, false) => BrowserRights::Full,
+    };
+
+    let code = open.sessions().code(rights);
     let code = code.map_err(|error| ApiProblem::new(ErrorCode::Busy, format!("cannot get random numbers: {error}")))?;
     let scheme = if open.is_encrypted { "https" } else { "http" };
     // After `#`, the code appears in no log, and in no request before the page sends it.
@@ -105,8 +113,13 @@ pub(super) async fn sign_in<N: NodeApi>(
 pub(super) async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     near: Option<Extension<FromLoopback>>,
+    browser: Option<Extension<TemplateBrowser>>,
     headers: HeaderMap,
 ) -> Result<Json<Vec<SessionView>>, ApiProblem> {
+    if let Some(Extension(TemplateBrowser(own))) = browser {
+        return Ok(Json(vec![session_view(&own, Some(&own))]));
+    }
+
     let own = app.page().session(&headers, near.is_some());
     // The guard has let the request in; over the unix socket, it comes from this device.
     let all = app.page().reached(true)?.sessions().all();
@@ -130,7 +143,8 @@ fn session_view(session: &BrowserSession, own: Option<&BrowserSession>) -> Sessi
     SessionView {
         id: session.id.clone(),
         browser: session.browser.clone(),
-        read_only: session.read_only,
+        read_only: session.rights() == BrowserRights::ReadOnly,
+        templates_only: session.rights() == BrowserRights::Templates,
         signed_in_at: rfc3339(session.since_ms),
         this: own.is_some_and(|own| own.id == session.id),
     }

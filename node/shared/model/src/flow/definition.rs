@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 /// Fields at the top level of a file.
 pub(crate) const TOP_FIELDS: [&str; 7] = ["name", "description", "variables", "defaults", "tasks", "groups", "chains"];
+/// The field at the top level of a [template](crate::api::StoredTemplate) that takes files.
+pub const TAKES_FILES: &str = "takes_files";
 /// Fields of other tasks that a task of a flow cannot have in the same way: its name is its key in the table, `after`
 /// names tasks of the flow, and an idempotency key belongs to the flow as a whole.
 const FLOW_SPECIFIC: [&str; 3] = ["name", "after", "idempotency_key"];
@@ -60,6 +62,12 @@ impl FlowDefinition {
             ));
         }
 
+        if let Some(node) = root.get(TAKES_FILES) {
+            let why =
+                format!("a flow with `{TAKES_FILES}` runs only on the web page, or with `template run NAME FILE…`");
+            return Err(FlowFileError::new(node.place, why));
+        }
+
         known(root.fields(), &TOP_FIELDS, "a flow")?;
         let mut defaults = Vec::new();
         if let Some(node) = given(root, "defaults") {
@@ -102,6 +110,21 @@ impl FlowDefinition {
             this.chains.push(this.tasks.iter().map(|task| (task.name.clone(), task.place)).collect());
         }
         Ok(this)
+    }
+
+    /// The variables that have a value in the file.
+    pub(crate) fn default_values(&self) -> BTreeMap<String, DocumentNode> {
+        let mut values = self.variables.clone();
+        values.retain(|_, node| node.kind != DocumentValue::Scalar(Value::Null));
+        values
+    }
+
+    /// The `command` in the payload of the flow's task; `None` unless the flow becomes a single task.
+    pub(crate) fn only_command(&mut self) -> Option<&mut DocumentNode> {
+        let [TaskDefinition { each: None, fields, .. }] = &mut self.tasks[..] else { return None };
+        let payload = fields.iter_mut().find(|field| field.name == "payload")?;
+        let DocumentValue::Map(fields) = &mut payload.value.kind else { return None };
+        fields.iter_mut().find(|field| field.name == "command").map(|field| &mut field.value)
     }
 }
 

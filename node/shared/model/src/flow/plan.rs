@@ -13,6 +13,7 @@ use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, Sou
 use dependencies::{FlowGraph, FlowNames};
 pub use local_files::{FILES_FIELD, LocalFileName, MOVED_FIELD};
 use rc_scheduler::TaskId;
+pub use script_values::GivenValues;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use value::{GAP, collect_results, gap, has_gap, no_variable};
@@ -117,16 +118,22 @@ pub enum PlanningError {
     UnknownVariable(String),
 }
 
+impl PlanningError {
+    pub(crate) fn into_file_error(self) -> FlowFileError {
+        match self {
+            Self::File(error) => error,
+            Self::UnknownVariable(why) => FlowFileError::new(SourcePosition { line: 1, column: 1 }, why),
+        }
+    }
+}
+
 impl FlowPlan {
     /// Fills in the variables: those of the file, overridden by `set`.
     ///
     /// # Errors
     /// Names the position of a variable without a value, an unknown dependency, a cycle or an invalid placeholder.
     pub fn new(definition: &FlowDefinition, set: &BTreeMap<String, DocumentNode>) -> Result<Self, FlowFileError> {
-        Self::with_variables(definition, set).map_err(|error| match error {
-            PlanningError::File(error) => error,
-            PlanningError::UnknownVariable(why) => FlowFileError::new(SourcePosition { line: 1, column: 1 }, why),
-        })
+        Self::with_variables(definition, set).map_err(PlanningError::into_file_error)
     }
 
     /// Like [`Self::new`], but tells a fault of `set` from a fault of the file.
@@ -135,7 +142,16 @@ impl FlowPlan {
         definition: &FlowDefinition,
         set: &BTreeMap<String, DocumentNode>,
     ) -> Result<Self, PlanningError> {
-        let mut planner = FlowPlanner::new(definition);
+        Self::with_values(definition, set, GivenValues::Words)
+    }
+
+    /// Like [`Self::with_variables`], with this meaning for the values of `set`.
+    pub(crate) fn with_values(
+        definition: &FlowDefinition,
+        set: &BTreeMap<String, DocumentNode>,
+        given_values: GivenValues,
+    ) -> Result<Self, PlanningError> {
+        let mut planner = FlowPlanner { given_values, ..FlowPlanner::new(definition) };
         planner.variables.extend(set.iter().map(|(name, node)| (name.clone(), node.clone())));
         planner.set = set.keys().cloned().collect();
         let plan = planner.plan().map_err(PlanningError::File)?;
@@ -165,6 +181,16 @@ impl FlowPlan {
     pub(crate) fn with_gaps(definition: &FlowDefinition) -> Result<Self, FlowFileError> {
         FlowPlanner { allows_gaps: true, ..FlowPlanner::new(definition) }.plan()
     }
+
+    /// The variables that a flow declares or uses, each with its default value or `null`.
+    pub(crate) fn variables(definition: &FlowDefinition) -> BTreeMap<String, Value> {
+        let mut planner = FlowPlanner { allows_gaps: true, ..FlowPlanner::new(definition) };
+        // An error is reported when the flow runs.
+        let _ = planner.plan();
+
+        let used = planner.used.into_iter().map(|name| (name, Value::Null));
+        used.chain(definition.variables.iter().map(|(name, node)| (name.clone(), node.to_value()))).collect()
+    }
 }
 
 struct FlowPlanner<'a> {
@@ -181,6 +207,7 @@ struct FlowPlanner<'a> {
     has_open_list: bool,
     /// See [`script_values`].
     protects_values: bool,
+    given_values: GivenValues,
 }
 
 /// A task with its variables filled in, but its dependencies not resolved.
@@ -206,6 +233,7 @@ impl<'a> FlowPlanner<'a> {
             allows_gaps: false,
             has_open_list: false,
             protects_values: true,
+            given_values: GivenValues::Words,
         }
     }
 
@@ -322,7 +350,7 @@ impl<'a> FlowPlanner<'a> {
                 let value_of = |name: &str| own.get(name).or(self.variables.get(name));
                 let is_given = |name: &str| own.contains_key(name) || self.set.contains(name);
                 let mut payload = match self.protects_values {
-                    true => script_values::protected(&field.value, value_of, is_given)?,
+                    true => script_values::protected(&field.value, value_of, is_given, self.given_values)?,
                     false => field.value.clone(),
                 };
                 local_files::add_url_secrets(&mut payload);

@@ -42,7 +42,7 @@ pub struct FlowFileError {
 }
 
 impl FlowFileError {
-    pub(super) fn new(place: SourcePosition, message: impl Into<String>) -> Self {
+    pub(crate) fn new(place: SourcePosition, message: impl Into<String>) -> Self {
         Self { place, message: message.into(), is_open: false }
     }
 }

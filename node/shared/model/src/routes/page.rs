@@ -70,6 +70,9 @@ pub struct SessionView {
     pub id: String,
     pub browser: String,
     pub read_only: bool,
+    /// Whether it may only run templates.
+    #[serde(default)]
+    pub templates_only: bool,
     pub signed_in_at: String,
     /// Whether the request came from this browser.
     pub this: bool,
@@ -86,6 +89,9 @@ pub struct CodeRequest {
     pub phone: bool,
     #[serde(deserialize_with = "or_default")]
     pub read_only: bool,
+    /// The browser may only run templates, and follow the jobs that it has started.
+    #[serde(deserialize_with = "or_default")]
+    pub templates_only: bool,
 }
 
 /// The code that signs a browser in.

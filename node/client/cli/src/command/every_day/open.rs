@@ -17,6 +17,7 @@ struct BrowserRow {
     browser: String,
     signed_in_at: String,
     read_only: bool,
+    templates_only: bool,
 }
 
 pub(crate) async fn open(paths: &NodePaths, args: OpenArgs) -> Result<u8, CliError> {
@@ -33,7 +34,12 @@ pub(crate) async fn open(paths: &NodePaths, args: OpenArgs) -> Result<u8, CliErr
         return Ok(ExitKind::Ok.code());
     }
 
-    let wanted = json!({ "phone": args.phone, "read_only": args.read_only });
+    let mut wanted = json!({ "phone": args.phone, "read_only": args.read_only });
+    // Older nodes refuse the field.
+    if args.templates_only {
+        wanted["templates_only"] = true.into();
+    }
+
     let started = session.client.call(OPEN_PAGE.call().body(wanted.to_string().into_bytes())).await;
     let started = started.map_err(|error| match CliError::from(error) {
         closed if args.phone && closed.exit == ExitKind::NotAllowed => {
@@ -77,8 +83,8 @@ fn launch(url: &str) -> bool {
 
 impl From<rc_node_model::routes::SessionView> for BrowserRow {
     fn from(view: rc_node_model::routes::SessionView) -> Self {
-        let rc_node_model::routes::SessionView { id, browser, read_only, signed_in_at, .. } = view;
-        Self { id, browser, signed_in_at, read_only }
+        let rc_node_model::routes::SessionView { id, browser, read_only, templates_only, signed_in_at, .. } = view;
+        Self { id, browser, signed_in_at, read_only, templates_only }
     }
 }
 
@@ -89,7 +95,11 @@ impl TableRow for BrowserRow {
         self.id.clone()
     }
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
-        let access = if self.read_only { "read-only" } else { "full" };
+        let access = match (self.templates_only, self.read_only) {
+            (true, _) => "templates only",
+            (false, true) => "read-only",
+            (false, false) => "full",
+        };
         vec![
             StyledCell::new(&self.id),
             StyledCell::new(&self.browser),

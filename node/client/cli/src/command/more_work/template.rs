@@ -1,21 +1,30 @@
 //! `template`: stores flows by name in the catalog, and lists, shows, runs and removes them.
 
-use crate::args::{TemplateArgs, TemplateVerb};
+use crate::args::{RunFlags, SetFlags, TemplateArgs, TemplateLine, TemplateVerb};
 use crate::catalog::{self, ListedEntry};
 use crate::command::shared::stored::stored_template::{definition, find, missing, to_run, value};
+use crate::describe::key_values::texts;
 use crate::error::{CliError, ExitKind};
 use crate::flow;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::prepare::programs::ProgramSupply;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
+use crate::stored::LocalSource;
+use crate::submit::send_batch;
 use rc_node_base::names::checked;
 use rc_node_client::ClientPolicy;
+use rc_node_model::api::{StoredTemplate, TemplateRunRequest, UploadedFile};
 use rc_node_model::catalog::{NewEntry, TemplateKind};
+use rc_node_model::flow::definition::TAKES_FILES;
+use rc_node_model::flow::{DocumentNode, SourcePosition};
+use rc_node_model::routes::RUN_TEMPLATE;
 use rc_node_model::task::request::quantities::with_numbers;
 use serde::Serialize;
-use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use tokio::time::Instant;
 
 /// Longest template in bytes of JSON; it travels as a task's payload.
 const TEMPLATE_BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX;
@@ -26,6 +35,7 @@ struct TemplateRow {
     task_id: String,
     description: Option<String>,
     tasks: usize,
+    takes_files: bool,
     #[serde(skip)]
     becomes: String,
 }
@@ -41,11 +51,22 @@ fn becomes(entries: &[&Value]) -> String {
 
 pub(crate) async fn template(paths: &NodePaths, args: TemplateArgs) -> Result<u8, CliError> {
     match args.verb {
-        TemplateVerb::Add { name, file, software } => add(paths, &name, &file, &software.with).await,
-        TemplateVerb::Run { name, set, run } => {
+        TemplateVerb::Add { name, file, line, software } => {
+            add(paths, &name, file.as_deref(), &line, &software.with).await
+        }
+        TemplateVerb::Run { name, files, set, run } => {
             let mut session = NodeSession::daemon(paths).await?;
             let task = find(&mut session, &name).await?;
             let flow = to_run(&mut session, &task).await?;
+            if value(&flow)[TAKES_FILES] == true {
+                return run_with_files(paths, &mut session, &name, &files, &set, &run).await;
+            }
+            if !files.is_empty() {
+                let hint =
+                    "leave out the files; `rc-node template add NAME --command LINE` stores one that takes files";
+                return Err(CliError::usage(format!("the template {name:?} takes no files"), hint));
+            }
+
             let mut flow = flow::of_template(&name, flow.get(), &set)?;
             let supply = ProgramSupply::new(paths, ClientPolicy::TASK_LIST);
             let supply = ProgramSupply { is_fixed: run.idempotency_key.is_some(), ..supply };
@@ -72,9 +93,10 @@ pub(crate) async fn template(paths: &NodePaths, args: TemplateArgs) -> Result<u8
                     tasks => tasks.as_object().into_iter().flat_map(serde_json::Map::values).collect(),
                 };
                 let tasks = entries.len();
-                let becomes = becomes(&entries);
+                let takes_files = flow[TAKES_FILES] == true;
+                let becomes = if takes_files { "takes files".to_owned() } else { becomes(&entries) };
                 let description = flow["description"].as_str().map(str::to_owned);
-                rows.push(TemplateRow { name, task_id, description, tasks, becomes });
+                rows.push(TemplateRow { name, task_id, description, tasks, takes_files, becomes });
             }
 
             rows.sort_by(|a, b| a.name.cmp(&b.name));
@@ -90,10 +112,63 @@ pub(crate) async fn template(paths: &NodePaths, args: TemplateArgs) -> Result<u8
     }
 }
 
-async fn add(paths: &NodePaths, name: &str, file: &str, with: &[String]) -> Result<u8, CliError> {
+/// Uploads the files, and lets the node make the tasks, as it does for the web page.
+async fn run_with_files(
+    paths: &NodePaths,
+    session: &mut NodeSession,
+    name: &str,
+    files: &[PathBuf],
+    set: &SetFlags,
+    flags: &RunFlags,
+) -> Result<u8, CliError> {
+    if files.is_empty() || files.iter().any(|path| path.is_dir()) {
+        let hint = format!("rc-node template run {} FILE…", rc_scheduler::shell_word(name));
+        return Err(CliError::usage(format!("the template {name:?} needs files, and takes no directories"), hint));
+    }
+
+    let began = Some(Instant::now());
+    let mut request = TemplateRunRequest::default();
+    request.set = texts("--set", &set.set)?;
+    for path in files {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let stored = LocalSource::open_file(path)?.store(paths, name).await?;
+        request.files.push(UploadedFile::new(stored.path, stored.blob));
+    }
+
+    let call = RUN_TEMPLATE.of(name).query(&flags.submission.query()).body(json!(request).to_string().into_bytes());
+    let key = flags.idempotency_key.as_deref();
+    let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
+    flow::follow(paths, session, accepted, began, flow::RunKind::Batch, flags).await
+}
+
+/// The flow for `--command`.
+fn flow_of_line(line: &TemplateLine) -> Result<DocumentNode, CliError> {
+    let flow = json!({
+        TAKES_FILES: true,
+        "description": line.description,
+        "variables": texts("--set", &line.set)?,
+        "tasks": { "run": { "task_type": "command", "payload": { "command": line.command } } },
+    });
+    let flow = DocumentNode::at(SourcePosition::default(), flow);
+
+    let checked = StoredTemplate::new(flow.clone()).and_then(|template| template.check());
+    checked.map_err(|error| CliError::new(ExitKind::Usage, "the command is not valid", error.message, ""))?;
+    Ok(flow)
+}
+
+async fn add(
+    paths: &NodePaths,
+    name: &str,
+    file: Option<&str>,
+    line: &TemplateLine,
+    with: &[String],
+) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
-    let mut flow = flow::read_template(paths, file).await?;
+    let mut flow = match file {
+        Some(file) => flow::read_template(paths, file).await?,
+        None => flow_of_line(line)?,
+    };
     flow::supply_programs(&mut flow, ProgramSupply::new(paths, ClientPolicy::STORED_WORK), with).await?;
 
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;

@@ -1,7 +1,7 @@
 //! Finds the files that the line of `map` seems to use.
 
-use crate::command::replacement::{FileNamePart, ReplacementString};
 use super::{CommandTemplate, FileAccess, PathMention};
+use crate::command::replacement::{FileNamePart, ReplacementString};
 use rc_node_guess::shell::{ShellWord, WordPiece, WordRole};
 use rc_node_guess::words::map_line::{
     PlaceUse, has_pattern, lists_here, may_list, may_refuse_overwriting, place_use, tests_computed_name,

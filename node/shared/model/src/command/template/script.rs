@@ -41,6 +41,12 @@ impl NameVariable {
 impl CommandTemplate {
     /// The script of the command [for a group](Self::for_group) with these names and this number.
     pub fn script(&self, names: &[Vec<u8>], number: u64) -> String {
+        let (assignments, line) = self.script_parts(names, number);
+        assignments + &line
+    }
+
+    /// The lines of the [script](Self::script) that assign the names to variables, and the rest, which contains no name.
+    pub(crate) fn script_parts(&self, names: &[Vec<u8>], number: u64) -> (String, String) {
         let mut line = String::new();
         let mut used = BTreeSet::new();
         let mut done = 0;
@@ -75,7 +81,7 @@ impl CommandTemplate {
         }
 
         let assign = |variable: NameVariable| assignment(&variable.name(), &variable.value(names, number));
-        used.into_iter().map(assign).chain([line]).collect()
+        (used.into_iter().map(assign).collect(), line)
     }
 
     /// The command as it is shown to the user, with the names in their places.

@@ -18,24 +18,35 @@ pub(super) fn variables_in(node: &DocumentNode) -> Vec<String> {
     }
 }
 
+/// The meaning that given values have in a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GivenValues {
+    /// A value may be several words, or the command itself, as for `--set`.
+    Words,
+    /// A value is part of one word, and the shell reads nothing into it.
+    Text,
+}
+
 /// A payload whose scripts have the variables filled in whose values need protection. `is_given`: the value of this
 /// variable does not stand in `variables`.
 pub(super) fn protected<'a>(
     payload: &DocumentNode,
     value_of: impl Fn(&str) -> Option<&'a DocumentNode>,
     is_given: impl Fn(&str) -> bool,
+    given_values: GivenValues,
 ) -> Result<DocumentNode, FlowFileError> {
     let lists = ["in", "data"].into_iter().filter_map(|list| payload.get(list));
     let files: BTreeSet<_> = lists.flat_map(variables_in).collect();
-    let source_of = |name: &str| match files.contains(name) {
-        true => Some(ValueSource::Lines),
-        false => is_given(name).then_some(ValueSource::Words),
+    let source_of = |name: &str| match given_values {
+        GivenValues::Text => (files.contains(name) || is_given(name)).then_some(ValueSource::Cells),
+        GivenValues::Words if files.contains(name) => Some(ValueSource::Lines),
+        GivenValues::Words => is_given(name).then_some(ValueSource::Words),
     };
 
     let mut payload = payload.clone();
     for (word, usage) in words_of(&mut payload) {
         let DocumentValue::Text(text) = &mut word.kind else { continue };
-        for source in [ValueSource::Lines, ValueSource::Words] {
+        for source in [ValueSource::Lines, ValueSource::Words, ValueSource::Cells] {
             let value = |part: &StringPart| match part {
                 StringPart::Variable(name) if source_of(name) == Some(source) => value_of(name).map(as_text),
                 _ => None,

@@ -3,7 +3,7 @@
 use crate::catalog;
 use crate::error::{CliError, ExitKind};
 use crate::session::NodeSession;
-use rc_node_model::api::SecretView;
+use rc_node_model::api::{may_use_secrets, secret_withheld_from};
 use rc_node_model::catalog::TemplateKind;
 use rc_node_model::routes::{NOT_LIVE, PEERS, SECRETS, TASK};
 use serde_json::Value;
@@ -26,21 +26,17 @@ pub(crate) async fn definition(session: &mut NodeSession, task: &str) -> Result<
     })
 }
 
-/// Fetches a flow that this device is going to approve. Any member can replace a template, so one with secrets must come
-/// from a device that may use them all itself. Variables can spell the name of any secret.
+/// Fetches a flow that this device is going to approve; see [`secret_withheld_from`].
 pub(crate) async fn to_run(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
     let flow = definition(session, task).await?;
-    let text = value(&flow).to_string();
-    let has_token = text.contains("\"data\":") && text.contains("secret=");
-    if !has_token && !text.contains("\"secrets\":") {
+    if !may_use_secrets(flow.get()) {
         return Ok(flow);
     }
 
     let author = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?.acceptor_id.unwrap_or_default();
     let me = session.client.call(PEERS.call()).await?.into_iter().find(|peer| peer.me).map(|peer| peer.id);
-    let is_mine = |secret: &SecretView| me.as_ref().is_none_or(|me| secret.device_ids.contains(me));
     let secrets = session.client.call(SECRETS.call()).await?;
-    let Some(secret) = secrets.iter().find(|it| is_mine(it) && !it.device_ids.contains(&author)) else {
+    let Some(secret) = secret_withheld_from(&author, me.as_deref(), &secrets) else {
         return Ok(flow);
     };
 
