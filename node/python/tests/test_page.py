@@ -1,5 +1,6 @@
 """The web page in a real browser, served by three nodes."""
 
+import base64
 import csv
 import json
 import os
@@ -458,6 +459,108 @@ class PageTest(PageCase):
                     page.screenshot(path=Path(directory, name), full_page=True)
         page.get_by_role("button", name="中文").click()
         expect(page.get_by_role("link", name="概览")).to_be_visible()
+
+
+class PhoneTest(PageCase):
+    """Whole jobs with files, on a screen of 390 pixels."""
+
+    NAMES = ("a b.png", "it's \"x\".png", "$(touch harm).png", "-rf.png", "{{tasks.a.result}}.png", "image.png")
+    # The name that a phone sends, and the name that the command gets.
+    PHOTOS = (*zip(NAMES, NAMES), ("image.png", "image-2.png"), ("image.png", "image-3.png"))
+
+    def phone(self, *options):
+        return self.browser(None, *options, viewport={"width": 390, "height": 844})
+
+    def choose(self, form, names):
+        """Each picture ends with its number, so that a result tells where it came from."""
+        dot = base64.b64decode(DOT)
+        files = [{"name": name, "mimeType": "image/png", "buffer": dot + b"%d" % at} for at, name in enumerate(names)]
+        form.get_by_label("Choose files").set_input_files(files)
+
+    def download(self, page):
+        with page.expect_download() as started:
+            page.get_by_role("button", name="Download files").click()
+        with zipfile.ZipFile(started.value.path()) as archive:
+            return {name: archive.read(name)[len(base64.b64decode(DOT)) :].decode() for name in archive.namelist()}
+
+    def assert_usable(self, page):
+        self.assertEqual(self.findings(page), [])
+        self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0)
+
+    def test_a_family_member_runs_a_template_and_nothing_else(self):
+        line = "{ cat {}; printf %s {{caption}}; } > small/{/}"
+        self.run_node(self.nodes[1], "template", "add", "Sign photos", "--set", "caption=hi", "--command", line)
+        self.addCleanup(self.run_node, self.nodes[1], "template", "rm", "Sign photos")
+        other_job = self.client.submit_batch([{"task_type": "echo"}], name="tax papers")
+
+        page = self.phone("--templates-only")
+        expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Submit", "Jobs"])
+        page.get_by_role("button", name="Run").click()
+        expect(page.get_by_role("alert")).to_have_text("Choose files first.")
+        caption = " $(touch harm); '$HOME' {} *"
+        self.choose(page, [sent for sent, _ in self.PHOTOS])
+        page.get_by_label("caption").fill(caption)
+        self.assert_usable(page)
+        page.get_by_role("button", name="Run").click()
+
+        expect(page.locator(".previews img")).to_have_count(len(self.PHOTOS))
+        page.wait_for_function("() => document.querySelector('.previews img').naturalWidth == 1")
+        expected = {f"small/{name}": f"{at}{caption}" for at, (_, name) in enumerate(self.PHOTOS)}
+        self.assertEqual(self.download(page), expected)
+        self.assert_usable(page)
+        page.get_by_role("link", name="Jobs").click()
+        expect(page.get_by_role("rowheader")).to_have_text(["Sign photos"])
+        page.get_by_role("link", name="Submit").click()
+        expect(page.get_by_label("caption")).to_have_value("hi")
+        expect(page.locator(".chosen li")).to_have_count(0)
+
+        url = self.nodes[0].url
+        self.assertEqual([session["this"] for session in page.request.get(f"{url}/v1/sessions").json()], [True])
+        allowed = {"get /v1/templates", "post /v1/templates/{name}/run", "post /v1/blobs", "get /v1/batches"}
+        allowed |= {"get /v1/sessions"}
+        stranger = self.chromium.new_context()
+        self.addCleanup(stranger.close)
+        for path, methods in page.request.get(f"{url}/openapi.json").json()["paths"].items():
+            filled = url + re.sub(r"{\w+}", other_job.task_ids[0] if "tasks" in path else other_job.batch_id, path)
+            for method in methods:
+                # The others are open to everybody, or only served on the socket.
+                needs_rights = stranger.request.fetch(filled, method=method).status == 401 and path != "/v1/session"
+                if needs_rights and f"{method} {path}" not in allowed:
+                    answer = page.request.fetch(filled, method=method)
+                    self.assertEqual(answer.status, 403, f"{method} {path}")
+
+    def test_a_line_runs_for_each_file_and_a_failure_keeps_the_form(self):
+        page = self.phone()
+        page.get_by_role("link", name="Submit").click()
+        line, chosen = page.get_by_label("Command line"), page.locator(".drop .chosen li")
+        run = page.get_by_role("button", name="Run", exact=True)
+        self.choose(page.locator(".drop"), ["image.png", "image.png"])
+        line.fill("sh -c 'wc {}'")
+        run.click()
+        expect(page.get_by_role("alert")).to_contain_text("could run as commands")
+
+        line.fill("cp {} --no-such-option")
+        run.click()
+        page.get_by_role("link", name="Change it and run it again").click()
+        expect(line).to_have_value("cp {} --no-such-option")
+        expect(chosen).to_have_count(2)
+        line.fill("cp {} {.}-copy.png")
+        run.click()
+        expect(page.locator(".previews img")).to_have_count(2)
+        self.assertEqual(self.download(page), {"image-copy.png": "0", "image-2-copy.png": "1"})
+        page.get_by_role("link", name="Jobs").click()
+        expect(page.get_by_role("link", name="cp {} {.}-copy.png")).to_be_visible()
+
+    def test_one_command_shows_the_files_that_it_made(self):
+        page = self.phone()
+        self.go(page, "submit")
+        page.get_by_label("Command line").fill('for f in *.png; do cp "$f" "new-$f"; done')
+        page.reload()
+        self.choose(page.locator(".drop"), ["a.png", "a.png"])
+        page.get_by_role("button", name="Run", exact=True).click()
+        expect(page.locator(".previews img")).to_have_count(2)
+        self.assertEqual(self.download(page), {"new-a.png": "0", "new-a-2.png": "1"})
+        self.assert_usable(page)
 
 
 class OverviewTest(PageCase):

@@ -1,6 +1,6 @@
 // Shows the view that the address names, keeps it up to date while somebody looks, and signs the browser in.
 
-import { ask, el, fill, get, notice, place, prose, tick, unfolder } from "./base.js"
+import { ask, el, fill, get, isTemplatesOnly, mayOpen, notice, place, prose, tick, unfolder } from "./base.js"
 import { batch, batches } from "./batches.js"
 import { browsers } from "./browsers.js"
 import { secrets, services, software } from "./catalog.js"
@@ -32,10 +32,10 @@ const VIEWS = {
 }
 const MENU = {
   overview: "Overview",
+  submit: "Submit",
   batches: "Jobs",
   tasks: "Tasks",
   devices: "Devices",
-  submit: "Submit",
   schedules: "Schedules",
   services: "Services",
   software: "Software",
@@ -45,6 +45,8 @@ const MENU = {
 const PARENTS = { task: "tasks", batch: "batches", device: "devices", invite: "devices" }
 // Without news, for what changes by itself.
 const IDLE_MS = 15000
+// For a browser that gets no news, because they are about the whole cluster.
+const POLL_MS = 2000
 
 const NEWS = [
   "on_submit",
@@ -95,16 +97,24 @@ function menu(name) {
       "rc-node",
       el("small", {}, ownName),
     ),
-    el("nav", { "aria-label": t("Views") }, Object.entries(MENU).map(entry), el("a", { href: "/docs" }, t("Manual"))),
+    el(
+      "nav",
+      { "aria-label": t("Views") },
+      Object.entries(MENU)
+        .filter(([key]) => mayOpen(key))
+        .map(entry),
+      !isTemplatesOnly() && el("a", { href: "/docs" }, t("Manual")),
+    ),
     el("button", { type: "button", lang: other[0], onclick: change }, other[1]),
-    unfolder(top, t("More")),
+    !isTemplatesOnly() && unfolder(top, t("More")),
   )
 }
 
 // Opens the view of the address.
 function open(isNew = true) {
   const query = Object.fromEntries(new URLSearchParams(location.search))
-  const name = Object.keys(VIEWS).includes(query.view) ? query.view : "overview"
+  const home = isTemplatesOnly() ? "submit" : "overview"
+  const name = Object.keys(VIEWS).includes(query.view) && mayOpen(query.view) ? query.view : home
   view?.abort.abort()
   const abort = new AbortController()
   document.documentElement.lang = language()
@@ -130,7 +140,7 @@ async function update() {
   isDue = false
   last = Date.now()
   try {
-    if (!news) await listen()
+    if (!news && !isTemplatesOnly()) await listen()
     await work?.(pause(view.rows?.()))
     fill(lost)
   } catch (error) {
@@ -146,8 +156,9 @@ async function update() {
 
 function plan() {
   clearTimeout(timer)
+  const idle = isTemplatesOnly() ? POLL_MS : IDLE_MS
   if (shown && !document.hidden && !isBusy)
-    timer = setTimeout(update, Math.max(isDue ? 50 : IDLE_MS, last + pause(view.rows?.()) - Date.now()))
+    timer = setTimeout(update, Math.max(isDue ? 50 : idle, last + pause(view.rows?.()) - Date.now()))
 }
 
 function soon() {
@@ -190,10 +201,12 @@ async function begin() {
   const sessions = get("/v1/sessions").catch(() => [])
   const status = await get("/v1/cluster").catch((error) => {
     deaf()
+    if (error.code === "templates_only") return { peers_up: 1, name: "" }
     if (error.status !== 401) throw error
   })
   if (!status) return
   const own = (await sessions).find((session) => session.this)
+  document.body.classList.toggle("templates-only", own?.templates_only === true)
   document.body.classList.toggle("read-only", own?.read_only === true)
   await listening
   shown = true

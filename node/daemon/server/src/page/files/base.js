@@ -55,6 +55,7 @@ export class Refused extends Error {
   constructor(status, problem) {
     super(problem.detail ? `${problem.title}: ${problem.detail}` : (problem.title ?? String(status)))
     this.status = status
+    this.code = problem.code
     this.hint = problem.hint
   }
 }
@@ -116,7 +117,15 @@ export function place(values) {
   return `/?${query}`
 }
 
-export const link = (values, ...children) => el("a", { href: place(values), "data-key": place(values) }, ...children)
+// Whether this browser may only run templates, and see the jobs that it has started.
+export const isTemplatesOnly = () => document.body.classList.contains("templates-only")
+
+export const mayOpen = (view) => !isTemplatesOnly() || ["submit", "batches", "batch"].includes(view)
+
+export const link = (values, ...children) =>
+  mayOpen(values.view)
+    ? el("a", { href: place(values), "data-key": place(values) }, children)
+    : el("span", {}, children)
 
 export const go = (values) => document.dispatchEvent(new CustomEvent("navigate", { detail: place(values) }))
 

@@ -10,6 +10,8 @@ import {
   fill,
   get,
   heading,
+  isTemplatesOnly,
+  keep,
   link,
   notice,
   part,
@@ -22,10 +24,11 @@ import {
   table,
   visible,
 } from "./base.js"
-import { csv, save, zip } from "./downloads.js"
+import { asZip, csv, save } from "./downloads.js"
+import { backToForm } from "./form.js"
 import { allTasks, rowsOf, tabulate } from "./results.js"
 import { attachAdvice, progress, timeLeft } from "./jobs.js"
-import { download, failure } from "./task.js"
+import { download, failure, isPicture, preview } from "./task.js"
 import { timeline } from "./timeline.js"
 import { t } from "./words.js"
 
@@ -38,8 +41,6 @@ const NAME_CHARS_MAX = 200
 
 // The table shows the beginning; the downloads have all.
 const [CELL_CHARS_MAX, FIELDS_SHOWN, FILES_SHOWN] = [300, 12, 5]
-// A browser holds the archive until it is saved.
-const [ARCHIVE_BYTES_MAX, ARCHIVE_FILES_MAX] = [1e9, 65000]
 
 const counts = (batch) =>
   Object.entries(batch.by_status)
@@ -72,7 +73,7 @@ export function batches(body, query, signal) {
   const update = async () => {
     found = await get("/v1/batches?limit=100", signal)
     show()
-    fill(none, !found.length && empty(t("No batches yet. `rc-node batch submit` makes one.")))
+    fill(none, !found.length && empty(t("No jobs yet.")))
   }
   return { title: t("Jobs"), update, rows: () => 10 * found.length }
 }
@@ -217,41 +218,19 @@ function asCsv(read) {
   return csv([head, ...rows.map(({ cells }) => head.map((name) => cells[name] ?? ""))])
 }
 
-function asZip(rows, signal) {
-  let files = rows.flatMap(({ index, files = [] }) => files.map((file) => ({ ...file, index })))
-  if (!files.length) throw new Error(t("The tasks have left no files."))
-  // Files of one name, or a file and a folder, must not replace each other.
-  const names = new Set(files.map(({ path }) => path.toLowerCase()))
-  const clash =
-    names.size < files.length || [...names].some((path) => path.includes("/") && names.has(path.split("/")[0]))
-  if (clash) files = files.map((file) => ({ ...file, path: `${file.index + 1}/${file.path}` }))
-  let total = 0
-  return zip(files, async ({ blob, bytes = 0, path }) => {
-    if (total + bytes > ARCHIVE_BYTES_MAX || files.length > ARCHIVE_FILES_MAX)
-      throw new Error(t("These files are too much for a browser; fetch them with the command line."))
-    notice(t("Fetching {0}", path))
-    const content = new Uint8Array(
-      await (await ask("GET", `/v1/blobs/${part(blob)}`, undefined, { signal })).arrayBuffer(),
-    )
-    total += content.length
-    return content
-  })
-}
-
 export function batch(body, query, signal) {
   let id = part(query.id ?? "last")
   const [head, summary, lanes, causes, picture, choices, content, rest] = Array.from({ length: 8 }, () => el("div"))
-  body.append(head, summary, lanes, causes, picture, choices, content, rest)
+  const previews = el("ul", { class: "files previews" })
+  body.append(head, summary, causes, previews, lanes, picture, choices, content, rest)
   const limit = Math.min(ROWS_MAX, Number(query.limit) || 30)
   const which = query.tasks === "failed" ? "failed" : "all"
   let found,
     rows = []
   const choice = (value, label) =>
     el("a", { href: place({ ...query, tasks: value }), "aria-current": value === which && "true" }, label)
-  const downloads = [
-    button(t("Download CSV"), () => saveAll(found, "csv", asCsv, signal)),
-    button(t("Download files"), () => saveAll(found, "zip", asZip, signal)),
-  ]
+  const saveCsv = !isTemplatesOnly() && button(t("Download CSV"), () => saveAll(found, "csv", asCsv, signal))
+  const saveFiles = button(t("Download files"), () => saveAll(found, "zip", asZip, signal), { class: "main" })
   let drawn = { nextAt: 0 }
   // The node works for at most a tenth of the time on the timeline of a large job, and once for an ended one.
   const draw = async (ended) => {
@@ -275,7 +254,7 @@ export function batch(body, query, signal) {
           !map.no_retry &&
           changer(t("Retry what failed"), () => ask("POST", `/v1/batches/${id}/retry-failed`)),
         !isOver && changer(t("Cancel"), () => ask("DELETE", `/v1/batches/${id}`), { class: "danger" }),
-        !isMap && downloads,
+        !isMap && [saveCsv, saveFiles],
       ),
     )
     fill(
@@ -290,7 +269,8 @@ export function batch(body, query, signal) {
       ),
       found.description && el("p", { class: "typed", title: found.description }, found.description),
     )
-    fill(causes, await failures(found, signal), found.failed > 0 && map.no_retry && el("p", {}, map.no_retry))
+    const failed = await failures(found, signal)
+    fill(causes, found.failed > 0 && [backToForm(id), failed, map.no_retry && el("p", {}, map.no_retry)])
     if (isMap) fill(picture, shares(map))
     fill(
       choices,
@@ -301,6 +281,10 @@ export function batch(body, query, signal) {
       fill(picture, graph((await get(`/v1/flows/${id}`, signal)).tasks))
     const known = rows
     rows = isMap ? (found.tasks ?? []) : await rowsOf(found.tasks ?? [], { known, signal })
+    const files = rows.flatMap((row) => row.files ?? [])
+    keep(previews, files.filter(isPicture), preview)
+    // Tasks that are not listed may have files, too.
+    saveFiles.hidden = !files.length && rows.length === found.total
     if (isMap) fill(content, mapFiles(rows))
     else if (rows.length !== known.length || rows.some((row, at) => row !== known[at]))
       fill(content, results(tabulate(rows)))
@@ -315,7 +299,7 @@ export function batch(body, query, signal) {
           limit < ROWS_MAX && link({ ...query, limit: Math.min(ROWS_MAX, 4 * limit) }, t("Show more")),
         ),
     )
-    await draw(isOver && JSON.stringify(found.by_status))
+    if (!isTemplatesOnly()) await draw(isOver && JSON.stringify(found.by_status))
   }
   return { title: t("Job"), update, rows: () => 2 * rows.length }
 }

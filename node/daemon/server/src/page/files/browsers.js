@@ -3,6 +3,11 @@
 import { ago, ask, changer, el, fill, get, part, prose } from "./base.js"
 import { t } from "./words.js"
 
+function rights(session) {
+  if (session.templates_only) return t("may only run templates")
+  return session.read_only ? t("may only look") : t("may change everything")
+}
+
 export function browsers(body, _query, signal) {
   const rows = el("ul", { class: "cards" })
   body.append(
@@ -19,13 +24,7 @@ export function browsers(body, _query, signal) {
           "li",
           { class: "card" },
           el("h2", {}, session.browser, session.this && el("small", {}, ` ${t("this browser")}`)),
-          el(
-            "p",
-            {},
-            session.read_only ? t("may only look") : t("may change everything"),
-            " · ",
-            ago(session.signed_in_at),
-          ),
+          el("p", {}, rights(session), " · ", ago(session.signed_in_at)),
           changer(t("Sign out"), () => ask("DELETE", `/v1/sessions/${part(session.id)}`), { "data-key": session.id }),
         ),
       ),

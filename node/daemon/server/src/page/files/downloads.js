@@ -1,6 +1,10 @@
 // Makes the files that the page offers for download: CSV and ZIP.
 
-import { el } from "./base.js"
+import { ask, el, notice, part } from "./base.js"
+import { t } from "./words.js"
+
+// A browser holds the archive until it is saved.
+const [ARCHIVE_BYTES_MAX, ARCHIVE_FILES_MAX] = [1e9, 65000]
 
 export function save(name, parts) {
   const href = URL.createObjectURL(new Blob(parts))
@@ -35,7 +39,7 @@ const shorts = (...numbers) => Uint8Array.from(numbers.flat().flatMap((number) =
 const long = (number) => [number & 0xffff, number >>> 16]
 
 // An archive without compression (PKWARE's APPNOTE, 4.3), for less than 65,535 files and 4 GiB. `read` gets the bytes of a file.
-export async function zip(files, read) {
+async function zip(files, read) {
   const [entries, directory, now] = [[], [], new Date()]
   const time = (now.getHours() << 11) | (now.getMinutes() << 5)
   const date = ((now.getFullYear() - 1980) << 9) | ((now.getMonth() + 1) << 5) | now.getDate()
@@ -71,4 +75,26 @@ export async function zip(files, read) {
     list,
     shorts(long(0x06054b50), 0, 0, files.length, files.length, long(list.size), long(offset), 0),
   ]
+}
+
+// The files of these tasks as one archive.
+export function asZip(rows, signal) {
+  let files = rows.flatMap(({ index, files = [] }) => files.map((file) => ({ ...file, index })))
+  if (!files.length) throw new Error(t("The tasks have left no files."))
+  // Files of one name, or a file and a folder, must not replace each other.
+  const names = new Set(files.map(({ path }) => path.toLowerCase()))
+  const clash =
+    names.size < files.length || [...names].some((path) => path.includes("/") && names.has(path.split("/")[0]))
+  if (clash) files = files.map((file) => ({ ...file, path: `${file.index + 1}/${file.path}` }))
+  let total = 0
+  return zip(files, async ({ blob, bytes = 0, path }) => {
+    if (total + bytes > ARCHIVE_BYTES_MAX || files.length > ARCHIVE_FILES_MAX)
+      throw new Error(t("These files are too much for a browser; fetch them with the command line."))
+    notice(t("Fetching {0}", path))
+    const content = new Uint8Array(
+      await (await ask("GET", `/v1/blobs/${part(blob)}`, undefined, { signal })).arrayBuffer(),
+    )
+    total += content.length
+    return content
+  })
 }

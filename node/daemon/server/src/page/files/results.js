@@ -1,6 +1,6 @@
 // The results of a batch as a table, with the columns of `rc-node batch results`.
 
-import { ENDED, ask, get } from "./base.js"
+import { ENDED, ask, get, isTemplatesOnly } from "./base.js"
 import { filesOf } from "./task.js"
 
 const AT_ONCE = 4
@@ -41,6 +41,7 @@ function split(output) {
 }
 
 async function given(id, signal) {
+  if (isTemplatesOnly()) return {}
   const { extra, payload } = exact(await (await ask("GET", `/v1/tasks/${id}?live=false`, undefined, { signal })).text())
   const named = extra?.metadata?.parameters
   const pairs = isObject(named) ? Object.entries(named) : Array.isArray(named) && named.every(Array.isArray) && named

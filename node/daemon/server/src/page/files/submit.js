@@ -1,6 +1,7 @@
-// Submits a command with its files, a task of any type, or a template.
+// Submits a template, a command with its files, or a task of any type.
 
-import { ask, button, changer, el, fill, get, go, notice, part, prose, size } from "./base.js"
+import { ask, el, empty, fill, get, isTemplatesOnly, notice, part } from "./base.js"
+import { dropCompletedDrafts, field, filePicker, hasDraft, runnable } from "./form.js"
 import { t } from "./words.js"
 
 // The fields of the built-in types, with an example. A type without any here gets JSON.
@@ -13,9 +14,7 @@ const FIELDS = {
   file_operation: { operation: "list", path: ".", content: "" },
 }
 const PRIORITIES = ["urgent", "high", "normal", "low", "background"]
-const TEMPLATE = "flow_template"
 
-const field = (label, input, ...more) => el("label", {}, label, input, ...more)
 const option = (value, label = value) => el("option", { value }, label)
 
 // What every task may have, and the function that reads it.
@@ -56,98 +55,44 @@ function common(peers) {
   ]
 }
 
-async function send(task) {
-  const answer = await ask("POST", "/v1/tasks", task)
-  if (answer.headers.has("rc-notice")) notice(answer.headers.get("rc-notice"))
-  const accepted = await answer.json()
-  go({ view: "task", id: accepted.task_id })
-}
-
 function command(types, peers) {
   const line = el("textarea", {
     rows: 3,
     required: true,
     spellcheck: "false",
-    placeholder: "convert *.jpg -resize 800x small.png",
+    autocapitalize: "off",
+    placeholder: "magick {} -resize 800x small/{/}",
   })
-  const software = el("input", { spellcheck: "false", placeholder: "imagemagick python=3.13 pip:pillow" })
-  const picked = el("input", { type: "file", multiple: true })
-  const out = el("input", { placeholder: "*.png results/" })
+  const software = el("input", {
+    spellcheck: "false",
+    autocapitalize: "off",
+    placeholder: "imagemagick python=3.13 pip:pillow",
+  })
+  const out = el("input", { autocapitalize: "off", placeholder: t("all that it writes") })
   const [more, rest] = common(peers)
-  const files = []
-  const names = el("ul", { class: "files" })
-  const add = (list) => {
-    files.push(...list)
-    fill(
-      names,
-      files.map((file, at) =>
-        el(
-          "li",
-          {},
-          `${file.name} ${size(file.size)} `,
-          button(
-            "✕",
-            () => {
-              files.splice(at, 1)
-              add([])
-            },
-            { "aria-label": t("remove {0}", file.name) },
-          ),
-        ),
-      ),
-    )
-  }
-  picked.addEventListener("change", () => {
-    add(picked.files)
-    picked.value = ""
-  })
-  const run = async () => {
-    if (!line.value.trim()) return line.focus()
-    const given = []
-    for (const file of files) {
-      notice(t("sending {0}", file.name))
-      const { blob } = await (await ask("POST", "/v1/blobs", file)).json()
-      given.push({ path: file.name, blob })
-    }
-    const [wanted, packages] = [out, software].map((input) => input.value.trim().split(/\s+/).filter(Boolean))
-    if (packages.length) notice(t("choosing the versions of {0}", packages.join(" ")))
-    await send({
-      task_type: "command",
-      payload: {
-        command: line.value,
-        ...(given.length && { in: given }),
-        ...(wanted.length && { out: wanted }),
-        ...(packages.length && { with: packages }),
-      },
-      ...rest(),
-    })
-  }
-  const form = el(
-    "section",
-    { class: "card drop" },
+  const form = el("section", { class: "card drop" })
+  fill(
+    form,
     el("h2", {}, t("Command")),
     !types.includes("command") &&
       el("p", { class: "why" }, t("No device runs commands now. Owners allow them with rc-node allow command.")),
     field(t("Command line"), line),
+    el("small", {}, t("With {}, it runs once for each file.")),
     field(t("Software to install"), software),
-    field(t("Files to send along; drop them here"), picked),
-    names,
+    filePicker("command", form, t("Choose files, or drop them here")),
     field(t("Files to bring back"), out),
     more,
-    changer(t("Run"), run, { class: "main" }),
   )
-  // The whole form takes files, so that nobody has to aim.
-  const over = (event) => {
-    event.preventDefault()
-    form.classList.toggle("over", event.type === "dragover")
-  }
-  form.addEventListener("dragover", over)
-  form.addEventListener("dragleave", over)
-  form.addEventListener("drop", (event) => {
-    over(event)
-    add(event.dataTransfer.files)
+  return runnable("command", form, t("Run"), (files) => {
+    const [wanted, packages] = [out, software].map((input) => input.value.trim().split(/\s+/).filter(Boolean))
+    if (packages.length) notice(t("choosing the versions of {0}", packages.join(" ")))
+    const payload = {
+      command: line.value,
+      ...(wanted.length && { out: wanted }),
+      ...(packages.length && { with: packages }),
+    }
+    return ask("POST", "/v1/file-jobs", { task: { task_type: "command", payload, ...rest() }, files })
   })
-  return form
 }
 
 function other(types, peers) {
@@ -175,65 +120,61 @@ function other(types, peers) {
   }
   type.addEventListener("change", choose)
   choose()
-  const run = () => send({ task_type: type.value, payload: read(), ...rest() })
-  return el(
+  const form = el(
     "section",
     { class: "card" },
     el("h2", {}, t("Task of another type")),
     field(t("Type"), type),
     fields,
     more,
-    changer(t("Submit"), run, { class: "main" }),
+  )
+  return runnable("other", form, t("Submit"), () =>
+    ask("POST", "/v1/tasks", { task_type: type.value, payload: read(), ...rest() }),
   )
 }
 
-function template(kept, flow) {
-  const inputs = Object.entries(flow.variables ?? {}).map(([name, value]) => [
-    name,
-    el("input", { value: typeof value === "string" ? value : value === null ? "" : JSON.stringify(value) }),
+function template({ name, description, variables, takes_files: takesFiles }, _at, all) {
+  // A draft fits only the variables that it was made for.
+  const key = JSON.stringify([name, variables])
+  const inputs = Object.entries(variables).map(([variable, value]) => [
+    variable,
+    el("input", {
+      value: typeof value === "object" ? value && JSON.stringify(value) : `${value}`,
+      required: value === null,
+    }),
   ])
-  const run = async () => {
-    const set = Object.fromEntries(
-      inputs.filter(([, input]) => input.value !== "").map(([name, input]) => [name, input.value]),
-    )
-    const accepted = await (await ask("POST", "/v1/flows", { name: kept.name, ...flow, set })).json()
-    go({ view: "batch", id: accepted.batch_id })
-  }
-  return el(
-    "details",
-    {},
-    el("summary", {}, kept.name),
-    flow.description && el("p", {}, flow.description),
-    inputs.map(([name, input]) => field(name, input)),
-    changer(t("Run"), run, { class: "main", "data-key": `run ${kept.name}` }),
+  const form = el("details", { class: "card template", open: hasDraft(key) || (isTemplatesOnly() && all.length === 1) })
+  fill(
+    form,
+    el("summary", {}, el("b", {}, name), description && el("small", {}, description)),
+    takesFiles && filePicker(key, form, t("Choose files, or drop them here")),
+    inputs.map(([variable, input]) => field(variable, input)),
   )
+  return runnable(key, form, t("Run"), (files) => {
+    if (takesFiles && !files.length) throw new Error(t("Choose files first."))
+    const changed = inputs.filter(([, input]) => input.value !== input.defaultValue)
+    const set = Object.fromEntries(changed.map(([variable, input]) => [variable, input.value]))
+    return ask("POST", `/v1/templates/${part(name)}/run`, { set, files })
+  })
 }
 
 export function submit(body, _query, signal) {
-  const forms = el("div", { class: "forms" })
-  const stored = el("section", { class: "card" })
-  body.append(el("h1", {}, t("Submit")), forms, stored)
+  const [stored, forms] = [el("div"), el("div", { class: "forms" })]
+  body.append(el("h1", {}, t("Submit")), el("h2", {}, t("Templates")), stored, forms)
   let isMade = false
   const update = async () => {
     // Nobody loses what they are typing.
     if (isMade) return
-    const [peers, open] = await Promise.all([
-      get("/v1/peers", signal),
-      get(`/v1/tasks?open_of=${TEMPLATE}&limit=500`, signal),
+    const [templates, peers] = await Promise.all([
+      get("/v1/templates", signal),
+      !isTemplatesOnly() && get("/v1/peers", signal),
+      dropCompletedDrafts(signal),
     ])
-    // A task without a name says that a template was removed.
-    const kept = open.filter((task) => task.name)
     isMade = true
+    fill(stored, templates.length ? templates.map(template) : empty(t("`rc-node template add` stores a form here.")))
+    if (!peers) return
     const types = [...new Set(peers.flatMap((peer) => peer.task_types))].sort()
     fill(forms, command(types, peers), other(types, peers))
-    const flows = await Promise.all(kept.map((task) => get(`/v1/tasks/${part(task.task_id)}?live=false`, signal)))
-    fill(
-      stored,
-      el("h2", {}, t("Templates")),
-      kept.length
-        ? kept.map((task, at) => template(task, flows[at].payload))
-        : el("p", {}, prose(t("`rc-node template add` stores a flow here, as a form."))),
-    )
   }
   return { title: t("Submit"), update }
 }

@@ -4,6 +4,7 @@ import {
   ENDED,
   ago,
   ask,
+  button,
   changer,
   el,
   facts,
@@ -23,6 +24,8 @@ import {
   visible,
   prose,
 } from "./base.js"
+import { asZip, save } from "./downloads.js"
+import { backToForm } from "./form.js"
 import { t } from "./words.js"
 
 // More than anybody reads; the command line shows all.
@@ -126,17 +129,17 @@ function value(result) {
 export const download = ({ path, blob }) =>
   el("a", { href: `/v1/blobs/${part(blob)}`, download: path.split("/").pop() }, path)
 
-function file({ path, blob, bytes }) {
-  const address = `/v1/blobs/${part(blob)}`
-  const isPicture = PICTURE.test(path) && bytes < PICTURE_BYTES_MAX
-  return el(
+export const isPicture = ({ path, bytes }) => PICTURE.test(path) && bytes < PICTURE_BYTES_MAX
+
+// A file of a result, with its picture if it is one.
+export const preview = (file) =>
+  el(
     "li",
     {},
-    download({ path, blob }),
-    ` ${size(bytes)}`,
-    isPicture && el("img", { src: address, alt: path, loading: "lazy" }),
+    isPicture(file) && el("img", { src: `/v1/blobs/${part(file.blob)}`, alt: file.path, loading: "lazy" }),
+    download(file),
+    el("small", {}, ` ${size(file.bytes)}`),
   )
-}
 
 // The files that a task has left, with its output if that was too long for the result.
 export const filesOf = ({ result }) =>
@@ -151,8 +154,10 @@ function outcome(result) {
   const isCommand = inner?.return_code !== undefined
   const picture = Object.entries(MAGIC).find(([begin]) => result.stdout_base64?.startsWith(begin))
   const whole = new Blob([JSON.stringify(result, null, 2)], { type: "application/json" })
+  const saveAll = async () => save(`${result.task_id}.zip`, await asZip([{ index: 0, files }]))
   return [
-    files.length > 0 && el("ul", { class: "files" }, files.map(file)),
+    files.length > 1 && button(t("Download files"), saveAll, { class: "main" }),
+    el("ul", { class: files.length > 1 ? "files previews" : "files" }, files.map(preview)),
     picture &&
       el(
         "p",
@@ -287,7 +292,7 @@ export function task(body, query, signal) {
     const hasFailed = now.error && now.status !== "cancelled"
     if (isOver) fill(cause, hasFailed ? failure(now) : now.cause && el("p", { class: "alert" }, prose(now.cause.text)))
     const ended = isOver && (await get(`/v1/tasks/${id}/result`, signal))
-    if (ended && hasFailed) fill(cause, failure(now, ended))
+    if (ended && hasFailed) fill(cause, backToForm(id), failure(now, ended))
     fill(result, ended && [el("h2", {}, t("Result")), outcome(ended)])
     fill(explained, why(await get(`/v1/tasks/${id}/explain`, signal)))
     shown = now.status

@@ -99,7 +99,6 @@ const ZH = {
   working: "工作中",
   yes: "是",
   "`rc-node open --phone` signs in another one.": "用 `rc-node open --phone` 登录另一个浏览器。",
-  "`rc-node template add` stores a flow here, as a form.": "`rc-node template add` 可将流程保存为这里的表单。",
   "Remove for good": "永久移除",
   "For a device that never comes back. Tasks that only it has are lost.":
     "用于不再回来的设备。仅保存在该设备上的任务将丢失。",
@@ -112,7 +111,6 @@ const ZH = {
   "At most, in seconds": "时间上限（秒）",
   "Software to install": "要安装的软件",
   "choosing the versions of {0}": "正在确定 {0} 的版本",
-  "Files to send along; drop them here": "随任务发送的文件（可拖放到此处）",
   Manual: "手册",
   More: "更多",
   "the best one": "最合适的设备",
@@ -177,7 +175,6 @@ const ZH = {
   Dismiss: "忽略",
   "{0} ms": "{0} 毫秒",
   "{0} s": "{0} 秒",
-  "No batches yet. `rc-node batch submit` makes one.": "还没有批次。用 `rc-node batch submit` 创建。",
   File: "文件",
   Files: "文件",
   "Files done": "已完成的文件",
@@ -389,6 +386,14 @@ const ZH = {
   "Bring its device back, or continue elsewhere.": "恢复其设备，或在别处继续。",
   "The results of {0} are not written yet": "{0} 的结果尚未写入",
   "restarted {0}": "已重启：{0}",
+  "No jobs yet.": "还没有作业。",
+  "`rc-node template add` stores a form here.": "`rc-node template add` 可在此保存表单。",
+  "Choose files, or drop them here": "选择文件，或拖到此处",
+  "Choose files first.": "请先选择文件。",
+  "With {}, it runs once for each file.": "含 {} 时，对每个文件各运行一次。",
+  "all that it writes": "它写入的所有文件",
+  "Change it and run it again": "修改后重新运行",
+  "may only run templates": "只能运行模板",
 }
 
 let chosen = localStorage.getItem("language") ?? (navigator.language.startsWith("zh") ? "zh" : "en")
