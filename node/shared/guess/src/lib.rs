@@ -20,7 +20,7 @@
 //! | [`shell`] | the line has syntax that only bash has | which shell runs it | `map-bash` |
 //! | [`shell::literal`] | the line only starts one program | that `map` skips the shell | `map-N` |
 //! | [`shell::values`] | a placeholder stands in a script | how its value is quoted, or that it is refused | `each-script`, `flow-quoted` |
-//! | [`words::files`] | a word is a file or a directory, or follows `>>` | which empty directories go along, which results are logs; the `--here` of `submit PROGRAM`; a notice | `append-own-logs` |
+//! | [`words::files`] | a word is a file or a directory, or follows `>>` | which empty directories go along or are made for uploaded files, which results are logs; the `--here` of `submit PROGRAM`; a notice | `append-own-logs` |
 //! | [`words::input_names`] | the command looks for `d/x.txt` at `x.txt`, or lists its directory | the paths of an input | `base`, `base-star`, `base-mkdir` |
 //! | [`words::links`] | a program notices links, or moves its input | whether `--data` is a link, a mount or a copy | `data-mv`, `data-tar-dot` |
 //! | [`words::map_line`] | the line lists a directory, or writes to `~` or `/tmp` | which files `map` sends and expects back; notices | `map-home`, `map-tmp` |

@@ -18,6 +18,7 @@ use crate::task_types::command::path_below;
 use crate::task_types::folder::ALL_CHANGES;
 use rc_node_base::file_details::{BytePath, FileDetails, SINGLE_FILES_MAX};
 use rc_node_guess::shell::ShellLine;
+use rc_node_guess::words::files::CommandWords;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
@@ -205,7 +206,7 @@ impl FileLine {
     /// creates these beforehand. A line with `mkdir` gets none, because `mkdir` fails for a directory that exists.
     fn directories(&self, template: &CommandTemplate, name: &str, number: u64) -> BTreeSet<String> {
         let mut directories = BTreeSet::new();
-        if ShellLine::plain(&self.typed).runs("mkdir") {
+        if CommandWords::of_line(&self.typed).made_directories().next().is_some() {
             return directories;
         }
 
