@@ -691,7 +691,8 @@ class LostDeviceTest(PageCase):
 
         page = self.browser()
         row = page.locator("section > .jobs tbody tr")
-        expect(row).to_have_text([re.compile(rf"^nightsh -c 'sleep {{}}00'1 of 3[\d.]+ s{lost}$")])
+        # The only ended command was far shorter than those that run, so the time left is unknown.
+        expect(row).to_have_text([f"nightsh -c 'sleep {{}}00'1 of 3{lost}"])
         next(node for node in self.nodes if node.name == lost).kill()
         self.until("/v1/troubles?grouped=true", lambda found: [len(one.get("effects", [])) for one in found] == [3])
 
