@@ -1,8 +1,8 @@
 """Submits a task for each message of a RabbitMQ queue.
 
 pip install pika
-python consume.py amqp://USER:PASSWORD@HOST QUEUE COMMAND [ARGUMENT…]    # the message is the command's standard input
-python consume.py amqp://USER:PASSWORD@HOST QUEUE                        # the message is {"id": …, "type": …, "data": …}
+python consume.py amqp://USER:PASSWORD@HOST QUEUE COMMAND [ARGUMENT…]    # a message is the command's standard input
+python consume.py amqp://USER:PASSWORD@HOST QUEUE                        # a message is {"id": …, "type": …, "data": …}
 """
 
 import hashlib

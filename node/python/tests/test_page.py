@@ -464,7 +464,7 @@ class PageTest(PageCase):
 class PhoneTest(PageCase):
     """Whole jobs with files, on a screen of 390 pixels."""
 
-    NAMES = ("a b.png", "it's \"x\".png", "$(touch harm).png", "-rf.png", "{{tasks.a.result}}.png", "image.png")
+    NAMES = ("a b.png", 'it\'s "x".png', "$(touch harm).png", "-rf.png", "{{tasks.a.result}}.png", "image.png")
     # The name that a phone sends, and the name that the command gets.
     PHOTOS = (*zip(NAMES, NAMES), ("image.png", "image-2.png"), ("image.png", "image-3.png"))
 

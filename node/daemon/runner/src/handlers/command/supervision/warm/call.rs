@@ -161,7 +161,6 @@ pub(super) async fn converse(
     );
     let written = dialogue.written_bytes();
     let is_clean = dialogue.is_clean();
-    drop(dialogue);
 
     let (mut end, why, exit) = controlled?;
     let is_closed = matches!(said, DialogueEnd::Closed);
