@@ -215,7 +215,8 @@ def _hash_of_own_code() -> str:
     foreign = [Path(path).resolve() for path in [*installed, os.path.dirname(__file__)]]
     script = Path(sys.modules["__main__"].__file__ or "").resolve()
 
-    sources = {script}
+    # A script in a ZIP archive has the archive above it.
+    sources = set(filter(Path.is_file, [script, *script.parents]))
     for module in list(sys.modules.values()):
         # Not `getattr`, which makes some modules import more.
         file = getattr(module, "__dict__", {}).get("__file__")
