@@ -110,7 +110,7 @@ fn a_template_runs_for_each_file_of_the_command_line() {
     let mut node = device(&dir, NAMES[0], &["--allow", "command"]);
     node.start();
     let files = ["spring", "summer"].map(|folder| {
-        let file = dir.path().join(folder).join("a b.txt");
+        let file = dir.path().join(folder).join(format!("in {folder}.txt"));
         fs::create_dir(dir.path().join(folder)).and_then(|()| fs::write(&file, folder)).expect("room");
         file.to_str().expect("UTF-8").to_owned()
     });
@@ -123,11 +123,12 @@ fn a_template_runs_for_each_file_of_the_command_line() {
     let fetched = node.command(&["batch", "files", "sign"]).current_dir(dir.path()).output().expect("an end");
     assert!(fetched.status.success(), "{fetched:?}");
     let read = |name: &str| fs::read_to_string(dir.path().join("out").join(name)).expect(name);
-    assert_eq!([read("a b.txt"), read("a b-2.txt")], ["spring $HOME\n", "summer $HOME\n"]);
+    assert_eq!([read("in spring.txt"), read("in summer.txt")], ["spring $HOME\n", "summer $HOME\n"]);
 
     for (words, why) in [
         (&["template", "run", "sign"][..], "template run sign FILE"),
         (&["template", "run", "sign", &files[0]], "the variable `word` has no value"),
+        (&["template", "run", "sign", &files[0], &files[0]], "has the same name"),
         (&["template", "add", "nested", "--command", "sh -c 'wc {}'"], "could run as commands"),
     ] {
         let said = node.say(words);

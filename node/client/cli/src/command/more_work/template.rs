@@ -23,6 +23,8 @@ use rc_node_model::task::request::quantities::with_numbers;
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use tokio::time::Instant;
 
@@ -124,6 +126,13 @@ async fn run_with_files(
     if files.is_empty() || files.iter().any(|path| path.is_dir()) {
         let hint = format!("rc-node template run {} FILE…", rc_scheduler::shell_word(name));
         return Err(CliError::usage(format!("the template {name:?} needs files, and takes no directories"), hint));
+    }
+
+    // The node would number the second one, whose results could then replace an unrelated file here.
+    let mut names = BTreeSet::new();
+    if let Some(second) = files.iter().find(|path| !names.insert(path.file_name().map(OsStr::to_ascii_lowercase))) {
+        let what = format!("{} has the same name as another of these files", second.display());
+        return Err(CliError::usage(what, "run the template once for each directory, or use `rc-node map`"));
     }
 
     let began = Some(Instant::now());
