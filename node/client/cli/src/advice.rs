@@ -56,6 +56,10 @@ pub(super) fn of(error: &clap::Error, args: &[String]) -> Option<CliError> {
         }
         ErrorKind::InvalidValue => output_file(error, &line),
         ErrorKind::ValueValidation => number(error),
+        ErrorKind::MissingRequiredArgument if line.verb_name == "wait" => {
+            let hint = "`rc-node wait last` waits for your latest job; `rc-node jobs` lists the others";
+            Some(CliError::usage("`wait` needs the id or the name of a task or a job", hint))
+        }
         _ => None,
     }
 }
@@ -255,6 +259,7 @@ mod tests {
             (&["submit", "fib", "--wiat"], "`--wait`"),
             (&["submit", "ffmpeg", "-c", "copy"], "-- ffmpeg -c copy"),
             (&["map", "gzip -k {}", "--bar", "a"], "leave it out"),
+            (&["wait"], "rc-node wait last"),
             (&["stop", "01kakz"], "rc-node cancel ID"),
             (&["service", "ls"], "rc-node serve ls"),
             (&["submitt"], "`submit`"),

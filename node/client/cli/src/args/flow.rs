@@ -185,7 +185,7 @@ pub(crate) struct TemplateLine {
 
 #[derive(Args, Debug)]
 pub(crate) struct SetFlags {
-    /// Set a variable; the value is JSON if it can be read as such, else text; may be repeated
+    /// Set a variable; the value is JSON if it can be read as such, else text, and always text for a template that takes files; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
 }

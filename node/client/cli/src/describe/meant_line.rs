@@ -15,7 +15,7 @@ use std::path::Path;
 pub(crate) fn instead_of_type(typed: &str) -> String {
     match nearest(typed, BUILT_IN.iter().map(|known| known.name)) {
         Some(known) if !Path::new(typed).is_file() => format!("for the type {known}, run: rc-node submit {known}"),
-        _ => format!("for a program, run: {}", as_command(&[typed.to_owned()])),
+        _ => format!("for a program, run: {}\nyour other options stand before the --", as_command(&[typed.to_owned()])),
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn with_local_files(words: &[String], args: &mut SubmitArgs) -> Optio
     let home = std::env::home_dir().and_then(|home| home.canonicalize().ok());
     if home.is_some() && home == Path::new(".").canonicalize().ok() {
         flags.ins.extend(named.into_iter().map(Into::into));
-        return Some(format!("the command names {first}; of your home directory, only named files go along (--in)"));
+        return Some(format!("the command names {first}, so the named files go along (--in), but not your whole home"));
     }
     flags.here = true;
     Some(format!("the command names {first}, so this directory goes along (--here)"))

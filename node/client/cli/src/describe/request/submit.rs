@@ -37,7 +37,8 @@ impl SubmitTasks {
     pub(crate) fn read(args: &SubmitArgs, input: &SubmitInput) -> Result<(Self, CommandFiles), CliError> {
         let files = open_files(args, input)?;
         if args.task_type.is_none() && args.file.is_none() {
-            let hint = "e.g. rc-node submit echo -p message=hi --wait; `rc-node task types` lists the types";
+            let hint = "e.g. rc-node submit echo -p message=hi --wait; `rc-node task types` lists the types\n\
+                        for a file with one command in each line, run: rc-node batch submit FILE --each-line -- sh -c {}";
             return Err(CliError::usage("a task type or --file is required", hint));
         }
 

@@ -12,6 +12,7 @@ use crate::describe::meant_line::{on_device, with_local_files};
 use crate::describe::request::to_json;
 use crate::describe::submit_line::{interpret, is_complete, may_be_program, sole_word_after_dashes};
 use crate::error::CliError;
+use crate::follow::task::NoFitReason;
 use crate::launcher::NodeLauncher;
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
@@ -21,7 +22,8 @@ use rc_node_client::describe::software_lists::find_program;
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::ModuleKind;
 use rc_node_model::command::payload::CommandPayload;
-use rc_node_model::routes::{MISSING_PROGRAMS, PEERS, ProgramSearch};
+use rc_node_model::routes::{MISSING_PROGRAMS, PEERS, PLAN, ProgramSearch};
+use serde_json::json;
 use std::ffi::OsString;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -88,6 +90,11 @@ fn read_as_program(line: &[OsString], launcher: &'static dyn NodeLauncher) -> Re
         return Ok(None);
     }
 
+    if words[at..].iter().any(|word| word == ":::") {
+        let hint = "to run a command for each value: rc-node map 'wc -w {}' ::: a.txt b.txt";
+        return Err(CliError::usage("`submit` runs one command, and takes no :::", hint));
+    }
+
     let misplaced = words[at..].iter().find(|word| MISPLACED_FLAGS.contains(&word.as_str()));
     let misplaced = misplaced.map(|flag| format!("the program gets this {flag}; options of rc-node stand before it"));
     let added = with_local_files(&words[at..], args);
@@ -125,7 +132,15 @@ pub(crate) async fn device_instead_of_program(paths: &NodePaths, args: &ExecArgs
     let name = argv.first()?;
     let has_software = !files.with.is_empty() || files.project || files.script.is_some();
     let may_set_path = !files.env_files.is_empty() || files.env.iter().any(|variable| variable.starts_with("PATH"));
-    if args.ssh || has_software || may_set_path || name.contains('/') || find_program(name).is_some() {
+    // These lines succeed, or have exit codes of their own, although no online device has the program.
+    let is_accepted_anyway = args.detach || args.all || files.dry_run;
+    if args.ssh
+        || is_accepted_anyway
+        || has_software
+        || may_set_path
+        || name.contains('/')
+        || find_program(name).is_some()
+    {
         return None;
     }
 
@@ -154,11 +169,17 @@ async fn is_missing(session: &mut NodeSession, peers: &[PeerView], program: &str
     missing.map_or(true, |missing| !missing.is_empty())
 }
 
-/// Whether a device knows this task type, or a module is registered under its name.
+/// Whether a device knows this task type or has lost its worker, or a module is registered under its name.
 async fn is_offered(session: &mut NodeSession, peers: &[PeerView], task_type: &str) -> Result<bool, CliError> {
     let knows =
         |peer: &PeerView| peer.task_types.iter().any(|known| known == task_type) || peer.lacks.contains_key(task_type);
-    Ok(peers.iter().any(knows) || catalog::list::<ModuleKind>(session).await?.iter().any(|it| it.name == task_type))
+    if peers.iter().any(knows) || catalog::list::<ModuleKind>(session).await?.iter().any(|it| it.name == task_type) {
+        return Ok(true);
+    }
+
+    // A name that no type can have is refused.
+    let plan = session.client.call(PLAN.call().body(to_json(&json!({ "task_type": task_type })))).await;
+    Ok(plan.is_ok_and(|plan| NoFitReason::new(plan.task.cause.as_ref(), None).has_worker_stopped))
 }
 
 /// The same if no node may be running: a temporary one offers the handlers of its settings, and may find others.
