@@ -30,8 +30,8 @@ pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView])
         }
     }
 
-    let for_worker = "for a type of your own, start its worker; see: rc-node help task-types";
-    Some(format!("no device has the task type {task_type}; {fate}\n{}\n{for_worker}", instead_of_type(&task_type)))
+    let for_worker = "a type of your own needs its worker (rc-node help task-types)";
+    Some(format!("no device has the task type {task_type}; {fate}; {for_worker}\n{}", instead_of_type(&task_type)))
 }
 
 /// Waits silently for a device that has the task's type, because one may be about to connect. Returns `false` after the
