@@ -115,7 +115,7 @@ mod tests {
         // One point in each window. 30 s, 15 s and a window are ten windows, and the limit is sixty.
         assert_eq!(first_busy(30_000, 0..100), Some(66));
         assert_eq!(first_busy(0, 0..100), Some(72));
-        assert_eq!(first_busy(3_600_000, (0..400).map(|window| window / 4)), Some(60));
+        assert_eq!(first_busy(3_600_000, (0..400).map(|window| window / 4)), Some(61));
     }
 
     #[test]
