@@ -117,7 +117,7 @@ class _JsonReader:
         if unknown and not self.allows_unknown_fields:
             raise Mismatch(f"`{path}.{unknown[0]}` is an unknown field; {kind.__name__} has: {', '.join(fields)}")
 
-        hints = typing.get_type_hints(kind)
+        hints = _field_types(kind)
         arguments = {}
         for name, field in fields.items():
             if not field.init:
@@ -156,6 +156,14 @@ class _JsonReader:
             key = int(text) if key_kind is int and text.removeprefix("-").isdecimal() else text
             mapping[self.read(key_kind, key, f"{path}.{text}")] = self.read(item_kind, item, f"{path}.{text}")
         return mapping
+
+
+def _field_types(kind: Any) -> dict[str, Any]:
+    try:
+        return typing.get_type_hints(kind)
+    except NameError:
+        # `make_dataclass` annotates a field without a type as "typing.Any", in a module that lacks this name.
+        return typing.get_type_hints(kind, localns={"typing": typing})
 
 
 def _scalar(kind: type, value: Any, path: str) -> Any:

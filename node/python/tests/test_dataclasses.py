@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import json
 import unittest
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from pathlib import Path
 from typing import Any, Literal, Optional
 
@@ -44,6 +44,11 @@ class Conversion(unittest.TestCase):
         job = Job(Path("a.jpg"), [Size(1)], (2, 0.5), {-3: Size(4)}, frozenset("ab"), mode="fill", extra={"a": [1]})
 
         self.assertEqual(read_payload(Job, json.loads(_calls.encode(job))), job)
+
+    def test_a_field_without_a_type_takes_any_value(self):
+        untyped = make_dataclass("Untyped", ["n", ("size", Size)])
+
+        self.assertEqual(read_payload(untyped, {"n": [1], "size": {"width": 2}}), untyped([1], Size(2)))
 
     def test_a_mismatch_names_its_field(self):
         for fields, expected in [
