@@ -20,14 +20,7 @@ type ExampleResult<T> = std::result::Result<T, Box<dyn Error>>;
 const DEFAULT_DISKS: Option<usize> = None;
 
 fn main() -> ExitCode {
-    let mut args = std::env::args().skip(1);
-    let first = args.next();
-    // A node starts its workers as `PROGRAM __worker KIND`, and here the program is this example.
-    if first.as_deref() == Some("__worker") {
-        return rc_node::worker_main(&args.next().unwrap_or_default());
-    }
-
-    let n = first.and_then(|text| text.parse().ok()).unwrap_or(5);
+    let n = std::env::args().nth(1).and_then(|text| text.parse().ok()).unwrap_or(5);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(run(n))) {
         Ok([batch, flow]) => {
@@ -48,6 +41,8 @@ pub(crate) async fn run(n: usize) -> ExampleResult<[Value; 2]> {
     config.mdns = false;
     // Ignores this machine's battery and temperature.
     config.policy = None;
+    // These task types would start this program again, as a worker process.
+    config.allow.retain(|task_type| !["python_eval", "wasm"].contains(&task_type.as_str()));
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
 
     let node = Node::start(config).await?;
