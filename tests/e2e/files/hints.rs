@@ -13,7 +13,7 @@ fn a_failure_names_the_file_that_has_stayed_and_no_flag_that_the_line_has() {
             "batch submit FLAG --array 1-1 --wait -- sh job",
         ] {
             let line = |flag| format!("rc-node {}", line.replace("FLAG", flag));
-            place.fails(&line("--in job"), "add --here to send this folder, or only --in 'd/a b'");
+            place.fails(&line("--in job"), "add --here to send this directory, or only --in 'd/a b'");
             for flag in ["--in .", "--here", "--in job --data d"] {
                 let said = place.run(&line(flag));
                 assert!(said.code == 1 && !said.err.contains("--in") && !said.err.contains("--here"), "{said:?}");

@@ -79,7 +79,7 @@ fn a_file_under_a_new_name_is_not_changed_again() {
 fn results_wait_for_a_folder_that_was_renamed() {
     alone(|place| {
         place.ok("mkdir in; echo 1 >in/a; rc-node map --detach 'cp {} {}.o' in/a >id || test $? = 7; mv in away");
-        place.fails("rc-node attach $(cat id)", "its folder in was renamed");
+        place.fails("rc-node attach $(cat id)", "its directory in was renamed");
         assert_eq!(place.ok("mv away in; rc-node attach $(cat id); cat in/a.o"), "1\n");
     });
 }

@@ -107,7 +107,7 @@ fn all_that_a_walk_leaves_out_is_counted_and_can_be_included() {
         place.ok(&format!("{TREE}; mkdir far; echo a >far/a.txt; ln -s ../far in/link"));
         let said = place.run("rc-node map -r in --include '*.txt' cat").err;
         let counts =
-            "1 hidden file (see --hidden), 3 hidden or system folders (see --hidden), 1 file by pattern, 1 link";
+            "1 hidden file (see --hidden), 3 hidden or system directories (see --hidden), 1 file by pattern, 1 link";
         assert!(said.contains(counts), "{said}");
         assert_eq!(
             place.ok("rc-node map -r in -r in/link --hidden echo | sort"),

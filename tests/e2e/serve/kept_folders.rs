@@ -303,7 +303,7 @@ fn an_update_names_the_files_that_it_deletes() {
     check(
         &node,
         dir.path(),
-        &[(first, "", ""), (of_clone, "", "this folder lacks .env, uploads, so the update deletes")],
+        &[(first, "", ""), (of_clone, "", "this directory lacks .env, uploads, so the update deletes")],
     );
 }
 

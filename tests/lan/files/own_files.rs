@@ -98,7 +98,7 @@ fn a_weaker_sandbox_refuses_a_home_and_takes_a_folder_in_it() {
     for (level, host) in (0..).zip(&lan.hosts) {
         let _node = HomeNode::start(host, level, "--software /home/user");
         for flag in ["--allow-filesystem", "--in nas:/home/user"] {
-            refused(host, &format!("exec {flag} -- true"), "--allowed-path /home/user/FOLDER");
+            refused(host, &format!("exec {flag} -- true"), "--allowed-path /home/user/DIR");
         }
         let line = "rc-node map 'cat {} link/share/rc-node/key > {}.b; true' nas:/home/user/Photos/a; cat Photos/a.b";
         assert_eq!(host.run(line), "photo");

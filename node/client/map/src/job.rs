@@ -451,7 +451,7 @@ impl<'a> MapJob<'a> {
 
         let dir = self.layout.files().filter_map(Path::parent).find(|dir| !dir.exists())?;
         Some(match self.work.check_disks([dir]) {
-            Ok(()) => format!("its folder {} was renamed or removed meanwhile", self.layout.shown(dir).display()),
+            Ok(()) => format!("its directory {} was renamed or removed meanwhile", self.layout.shown(dir).display()),
             Err(error) => error.in_one_line(),
         })
     }

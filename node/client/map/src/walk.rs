@@ -47,16 +47,16 @@ pub enum WalkOmission {
 impl WalkOmission {
     /// Describes `count` omissions of this kind, and how to include them.
     pub fn counted(self, count: usize) -> String {
-        let (noun, rest) = match self {
-            Self::HiddenFile => ("hidden file", " (see --hidden)"),
-            Self::HiddenFolder => ("hidden or system folder", " (see --hidden)"),
-            Self::UnmatchedFile => ("file", " by pattern"),
-            Self::ExcludedFolder => ("folder", " by pattern"),
-            Self::Link => ("link", " (-r LINK follows one)"),
-            Self::Special => ("special file", ""),
-            Self::Result => ("result", " of this command"),
+        let (one, many, rest) = match self {
+            Self::HiddenFile => ("hidden file", "hidden files", " (see --hidden)"),
+            Self::HiddenFolder => ("hidden or system directory", "hidden or system directories", " (see --hidden)"),
+            Self::UnmatchedFile => ("file", "files", " by pattern"),
+            Self::ExcludedFolder => ("directory", "directories", " by pattern"),
+            Self::Link => ("link", "links", " (-r LINK follows one)"),
+            Self::Special => ("special file", "special files", ""),
+            Self::Result => ("result", "results", " of this command"),
         };
-        format!("{count} {noun}{}{rest}", if count == 1 { "" } else { "s" })
+        format!("{count} {}{rest}", if count == 1 { one } else { many })
     }
 }
 

@@ -90,7 +90,7 @@ pub async fn serve<F: Future<Output = bool>>(
     let served = async {
         let request: WorkDirRequest = within(PAUSE_MAX, FrameFormat::Short.read_json(&mut stream)).await?;
         if dirs.has(request.task) && !may_read(request.task).await {
-            let refusal = WorkDirRefusal::Failed("it has the folder of another device, and this one is a guest".into());
+            let refusal = WorkDirRefusal::Failed("it has the files of another device, and this one is a guest".into());
             return ANSWER.write(&mut stream, &serde_json::to_vec(&Err::<(), _>(refusal))?).await;
         }
         #[cfg(unix)]

@@ -236,7 +236,7 @@ impl ApiProblem {
     /// This device is a guest, and the result is that of another device's private task.
     #[doc(hidden)]
     pub fn result_private() -> Self {
-        let detail = "this device is a guest, and the task uses a folder, a volume or --env-file of another device";
+        let detail = "this device is a guest, and the task uses --here, a volume or --env-file of another device";
         Self::new(ErrorCode::MayNotSubmit, detail).named(RESULT_PRIVATE, "the task's result is private")
     }
 

@@ -49,7 +49,7 @@ impl TryFrom<String> for FolderPath {
         let path = system::path_of(&Vec::from_iter(text.chars().map(|byte| byte as u8)));
         let is_below = !text.is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)));
         // With a slash at its end, the system would follow a link.
-        is_below.then(|| Self(path.components().collect())).ok_or("a path leads out of the folder")
+        is_below.then(|| Self(path.components().collect())).ok_or("a path leads out of the directory")
     }
 }
 

@@ -123,7 +123,7 @@ impl GivenFlags {
         } else if self.has_folder || is_in_cache || path.starts_with("..") {
             format!("to send it, add --in {name}")
         } else {
-            format!("add --here to send this folder, or only --in {name}")
+            format!("add --here to send this directory, or only --in {name}")
         };
         Some(format!("the output names {name}, which has stayed on this device; {advice}"))
     }

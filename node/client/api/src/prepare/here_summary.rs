@@ -74,7 +74,7 @@ pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
 
     let count = files().count();
     format!(
-        "rc-node: sending this folder: {count} {}, {}{}{}{}",
+        "rc-node: sending this directory: {count} {}, {}{}{}{}",
         if count == 1 { "file" } else { "files" },
         show_size(tree.file_bytes()),
         first_of("hidden or private among them", &private),

@@ -42,8 +42,8 @@ Examples:
   rc-node map --pipe --block 10M --recstart '>' -k ./search < genes.fasta > hits.txt
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
 for its directory, {/.} for its name without extension, and {#} for its number.
-Each file goes to the device that works on it, with this folder (--here) or with only the other files that the command \
-names. What the command writes \
+Each file goes to the device that works on it, with this directory (--here) or with only the other files that the \
+command names. What the command writes \
 comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
 also from a command that failed.
 DEVICE:/path names files that the owner of that device has granted with `--allow command,read_files,write_files \
@@ -54,7 +54,7 @@ pub(crate) struct MapArgs {
     /// Skip the files that earlier runs of this command in this directory have done, unless they, --in, --env or --with have changed or a result is gone
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Take the files below this directory, except hidden ones and those in a NAS's own folders; may be repeated
+    /// Take the files below this directory, except hidden ones and those in a NAS's own directories; may be repeated
     #[arg(short, long, value_name = "DIR|DEVICE:/DIR")]
     #[serde(with = "file_names")]
     pub(crate) recursive: Vec<OsString>,
@@ -64,7 +64,7 @@ pub(crate) struct MapArgs {
     /// With -r, leave out files and subdirectories that match, e.g. '*.part'; may be repeated
     #[arg(long, value_name = "GLOB", requires = "recursive")]
     pub(crate) exclude: Vec<String>,
-    /// With -r, also take hidden files and folders, and a NAS's own folders such as @eaDir
+    /// With -r, also take hidden files and directories, and a NAS's own directories such as @eaDir
     #[arg(long, requires = "recursive")]
     pub(crate) hidden: bool,
     /// Write the results to this directory, with the paths that they have below that of -r, or below the current one

@@ -57,7 +57,7 @@ pub(crate) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(
         true => format!("add --in {}", shell_word(path)),
         false => format!("add --in {} and write {}", shell_word(path), shell_word(&format!("./{}", name(path)))),
     };
-    let offer = if is_below && !args.files.here { ", which --here fills with this folder" } else { "" };
+    let offer = if is_below && !args.files.here { ", which --here fills with this directory" } else { "" };
     Some(format!("rc-node: the command runs in a directory of its own{offer}; to copy {word} into it, {flag}"))
 }
 

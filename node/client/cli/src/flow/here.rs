@@ -47,7 +47,7 @@ pub(super) fn warn_of_order(plan: &FlowPlan) {
     if let Some((task, earlier)) = commands.find_map(|task| Some((&task.name, &plan.tasks[*task.after.first()?].name)))
     {
         ProgressReporter::stderr().notice(&format!(
-            "rc-node: task `{task}` gets the folder as it is now; for the files of `{earlier}`, put \
+            "rc-node: task `{task}` gets the directory as it is now; for the files of `{earlier}`, put \
              \"{{{{tasks.{earlier}.result.files}}}}\" into its `in`"
         ));
     }

@@ -71,12 +71,15 @@ pub(crate) fn add_volume(flags: &mut CommandFlags, name: &str) -> Result<(), Cli
     }
     if flags.volume.is_some() || flags.checkpoint.is_some() || !flags.outs.is_empty() {
         let hint = format!("leave them out; `rc-node volume get {}` fetches its files", shell_word(name));
-        return Err(CliError::usage("--here keeps the whole folder, without --volume, --checkpoint and --out", hint));
+        return Err(CliError::usage(
+            "--here keeps the whole directory, without --volume, --checkpoint and --out",
+            hint,
+        ));
     }
 
     let entry = format!("{name}:{FILES_DIR}");
     if !VolumeUse::parse(&entry).is_ok_and(|volume| volume.dir == Path::new(FILES_DIR)) {
-        let what = format!("--here keeps the folder in a volume, which cannot be named {name:?}");
+        let what = format!("--here keeps the directory in a volume, which cannot be named {name:?}");
         return Err(CliError::usage(what, "choose a name of letters, digits and -"));
     }
     flags.volume = Some(entry);
@@ -105,7 +108,7 @@ pub(crate) async fn prepare(
     let Some(name) = volume_of(files) else {
         if files.spec.folder.is_some() {
             let hint = "give the input a name, as in --data ../model:model, or start in the directory above";
-            return Err(CliError::usage("a folder that is kept has nothing above it", hint));
+            return Err(CliError::usage("a kept directory has nothing above it", hint));
         }
         return files.prepare(paths, &mut client, ClientPolicy::STORED_WORK, true).await.map(drop);
     };
@@ -143,7 +146,7 @@ pub(crate) async fn prepare(
         Some(snapshot) => check_update(paths, files, &name, &snapshot.blob, &fetched).await?,
         None => false,
     };
-    let state = if goes_on { "keeps the files that it has written" } else { "keeps its copy of this folder" };
+    let state = if goes_on { "keeps the files that it has written" } else { "keeps its copy of this directory" };
     notice(&format!("{name} {state}; to fetch its changes: rc-node volume get {}", shell_word(&name)));
     Ok(())
 }
@@ -172,7 +175,7 @@ async fn check_update(
             );
             return Err(CliError::new(
                 ExitKind::Failed,
-                format!("the volume {name} cannot keep this folder"),
+                format!("the volume {name} cannot keep this directory"),
                 why,
                 hint,
             ));
@@ -191,7 +194,7 @@ async fn check_update(
     }
     if !update.deleted.is_empty() {
         notice(&format!(
-            "this folder lacks {}, so the update deletes what you have sent of that",
+            "this directory lacks {}, so the update deletes what you have sent of that",
             named(&update.deleted)
         ));
     }

@@ -130,7 +130,7 @@ impl NamedPrograms {
         let mut open = self.all.iter().filter(|name| with.is_empty() || name.starts_with("python"));
         if let Some(name) = open.find(|name| is_inside(name, &environment)) {
             let advice =
-                format!("for its packages, add --with {LOCAL}{name}, or --project for those that this folder lists");
+                format!("for its packages, add --with {LOCAL}{name}, or --project for those that this directory lists");
             tell(&[format!("the active environment {} is not used; {advice}", environment.display())]);
         }
     }

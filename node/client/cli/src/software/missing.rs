@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 /// Most directory entries that the search for a module looks at.
 const ENTRIES_MAX: usize = 5_000;
-const UNSENT: &str = "send it with --in, to where Python looks for it, or this folder with --here";
+const UNSENT: &str = "send it with --in, to where Python looks for it, or this directory with --here";
 /// The advice about anything that this shell has and a device lacks.
 const USE_SHELL: &str = "to run it with the software of this shell, use --with local";
 /// The start of the error of a command whose program was not started, and of the line that its device prints for it.

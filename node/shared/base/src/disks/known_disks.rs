@@ -49,7 +49,7 @@ impl AbsentDisk {
     /// Says what the owner can do.
     pub fn hint(&self) -> String {
         let record = self.note.as_ref().map_or("any line for it in /etc/fstab".into(), |note| note.to_string_lossy());
-        format!("mount it; if it is an ordinary folder now, delete {record}")
+        format!("mount it; if it is an ordinary directory now, delete {record}")
     }
 
     /// The line for the error output of a command that finds an empty directory in place of the disk.

@@ -102,7 +102,7 @@ pub struct VolumeRestoreRequest {
     /// The hash of a stored directory. The volume is created if it does not exist.
     pub blob: Option<String>,
     /// Whether its service or schedule returns to the revision that it had at the snapshot. By default it does if it keeps
-    /// its folder, or names parts or an absolute path.
+    /// its directory, or names parts or an absolute path.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<bool>,
 }

@@ -103,7 +103,7 @@ reasons! {
     HeldByServices "held_by_services" { services: String } =>
         format!("has no room for the task beside its services ({})", escaped(services)),
     SubmitOnly "submit_only" => "its role lets it submit tasks, not run them",
-    WorkerOnly "worker_only" => "is worker-only, and gets the folder of --here only if --only-devices names it",
+    WorkerOnly "worker_only" => "is worker-only, and gets the directory of --here only if --only-devices names it",
     QueueFull "queue_full" { queued: u32, limit: u32 } => format!("queue full: {queued} of {limit} wait"),
     TypeUnknown "type_unknown" { task_type: String } => of_type(task_type, "is unknown to the device"),
     TypeNotAllowed "type_not_allowed" { task_type: String } =>

@@ -42,7 +42,7 @@ pub fn bring_home(
     let record: FolderRecord = read_json(&copy.join(RECORD_FILE))?.unwrap_or_default();
     let top = copy.join(FILES_DIR);
     if !disk::is_directory(&top) {
-        return Err(TreeError::damaged("its folder is gone"));
+        return Err(TreeError::damaged("its directory is gone"));
     }
     let is_new = earlier.is_none();
     let earlier = earlier.unwrap_or_default();

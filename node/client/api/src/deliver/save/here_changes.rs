@@ -108,7 +108,7 @@ impl FileSaver<'_> {
         if is_inside {
             return Ok(());
         }
-        Err(FilesError::failed(format!("refused to write {}", path.display()), "it leads out of the folder", ""))
+        Err(FilesError::failed(format!("refused to write {}", path.display()), "it leads out of the directory", ""))
     }
 
     /// The local paths that the command has removed, with their names on the device.

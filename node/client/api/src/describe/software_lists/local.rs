@@ -62,7 +62,7 @@ enum OriginError {
     ForWindows,
     #[error("{} cannot list its packages", python.display())]
     NoPackageList { python: PathBuf },
-    #[error("its package {package} is neither from an index nor editable in this folder")]
+    #[error("its package {package} is neither from an index nor editable in this directory")]
     NotFromIndex { package: String },
     #[error(transparent)]
     InvalidPackages(#[from] InvalidSoftware),

@@ -26,7 +26,7 @@ To go further back, name the jobs, the latest first.
 Files that were edited since the run stay, and the exit code is then 1.
 Originals are kept for 7 days, unless a job of yours needs their room.")]
 pub(crate) struct UndoArgs {
-    /// The job: its id or the start of it, or its name [default: the last run that has changed files from this folder]
+    /// The job: its id or the start of it, or its name [default: the last run that has changed files from this directory]
     job: Option<String>,
     /// Show what would be restored and removed, and change nothing
     #[arg(long)]

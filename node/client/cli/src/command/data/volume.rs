@@ -42,7 +42,7 @@ enum VolumeVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Copy the files of a volume into a new directory, or back to the folder of --here, also while its command runs
+    /// Copy the files of a volume into a new directory, or back to the directory of --here, also while its command runs
     #[command(
         after_help = "Examples:\n  rc-node volume get bot\n  rc-node volume get notes saved/\n  rc-node volume get notes before/ --snapshot 12"
     )]

@@ -39,7 +39,7 @@ pub(crate) struct StoreInputArgs {
     /// It is data, so .gitignore does not apply
     #[arg(long)]
     as_data: bool,
-    /// It is the folder of --here
+    /// It is the directory of --here
     #[arg(long)]
     as_folder: bool,
     /// Print the packages that this file lists, as --with @FILE reads them

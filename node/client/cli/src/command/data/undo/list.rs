@@ -33,7 +33,7 @@ impl ListedRun {
         } else if run.unreachable_dirs().is_empty() {
             ""
         } else {
-            ", and more in a folder that is away"
+            ", and more in a directory that is away"
         };
         Self {
             job: run.header.job.clone(),
@@ -51,7 +51,8 @@ impl ListedRun {
 }
 
 impl TableRow for ListedRun {
-    const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["ID", "FOLDER", "COMMAND", "AGE", "KEPT"], &[]);
+    const HEAD: (&'static [&'static str], &'static [&'static str]) =
+        (&["ID", "DIRECTORY", "COMMAND", "AGE", "KEPT"], &[]);
     const FIT: TableFit = TableFit { spare: &["AGE"], clipped: &["COMMAND"] };
 
     fn id(&self) -> String {

@@ -75,6 +75,6 @@ pub(super) fn forget(call: &UndoCall<'_>, runs: &[StoredRun]) -> Result<(), CliE
     if failures.is_empty() {
         return Ok(());
     }
-    let hint = "repeat this command in the run's folder, once that can be written";
+    let hint = "repeat this command in the run's directory, once that can be written";
     Err(CliError::new(ExitKind::Failed, "some originals were not deleted", failures.join("\n"), hint))
 }

@@ -73,7 +73,7 @@ pub(super) fn first_few(mut items: Vec<String>) -> Vec<String> {
 /// Says where the originals were that have moved with their folder.
 pub(super) fn unreachable_originals(run: &StoredRun) -> impl Iterator<Item = String> {
     run.unreachable_dirs().into_iter().map(|dir| {
-        let advice = "if that has moved, repeat this command in the folder at its new place";
+        let advice = "if that has moved, repeat this command in the directory at its new place";
         format!("originals were kept in {}; {advice}", dir.display())
     })
 }

@@ -158,7 +158,7 @@ pub(super) async fn select(
         let fitting: Vec<_> = runs.iter().filter(|run| kind.fits_latest(run)).collect();
         let Some(latest) = latest_in(&fitting, here) else {
             let done = if kind == RunKind::Undos { "was undone" } else { "has changed files" };
-            return Err(nothing(&format!("no recent run in this folder {done}")));
+            return Err(nothing(&format!("no recent run in this directory {done}")));
         };
 
         let unfinished = left_unfinished(&runs, &latest, here);

@@ -124,8 +124,9 @@ fn folder_not_found(run: &StoredRun) -> CliError {
     why.extend(first_few(places.collect()));
     why.extend(unreachable_originals(run));
     let name = run.undo_argument();
-    let hint = format!("in the folder at its new place: rc-node undo {name}; to copy the originals out, add --to DIR");
-    CliError::new(ExitKind::Failed, format!("cannot find the folder of {}", described(run)), why.join("\n"), hint)
+    let hint =
+        format!("in the directory at its new place: rc-node undo {name}; to copy the originals out, add --to DIR");
+    CliError::new(ExitKind::Failed, format!("cannot find the directory of {}", described(run)), why.join("\n"), hint)
 }
 
 /// `None` for a huge folder, and for the home directory.

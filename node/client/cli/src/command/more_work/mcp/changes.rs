@@ -21,12 +21,12 @@ pub(super) async fn write(cluster: &ToolContext, view: ResultView, mut reply: To
     reply.text.extend(left.details.iter().flat_map(|details| &details.removed).map(|name| format!("removed {name}\n")));
     reply.text.extend(left.withheld_notices().map(|(_, text)| text + "\n"));
     if !cluster.may_change {
-        reply.text += "the local folder is unchanged; the user can allow changes: rc-node mcp --here\n";
+        reply.text += "the local directory is unchanged; the user can allow changes: rc-node mcp --here\n";
     } else if let Err(error) = save(cluster, view, began).await {
         reply.text += &error.in_one_line();
         reply.is_error = true;
     } else {
-        reply.text += "the local folder has these changes now\n";
+        reply.text += "the local directory has these changes now\n";
     }
     reply
 }

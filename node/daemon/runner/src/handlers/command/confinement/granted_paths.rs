@@ -182,11 +182,11 @@ impl CommandHandler {
             own.inside(real, usage(ctx)).filter(is_exposed).max_by_key(|(path, guard)| (*guard, path.exists()));
         exposed.map_or(Ok(()), |(path, _)| {
             Err(denied(format!(
-                "{0} contains the node's own {1}, which the sandbox of this device cannot protect; name a folder \
+                "{0} contains the node's own {1}, which the sandbox of this device cannot protect; name a directory \
                  without it, in the task or in the owner's grant: --allowed-path {2}",
                 real.display(),
                 path.display(),
-                real.join("FOLDER").display()
+                real.join("DIR").display()
             )))
         })
     }

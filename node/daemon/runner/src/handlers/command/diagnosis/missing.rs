@@ -36,7 +36,7 @@ pub(crate) fn hint(program: &str, software: &SoftwareRequest, remark: &str) -> S
         _ if cfg!(windows) => ON_WINDOWS.to_owned(),
         _ if software.view().is_some() && (dir.is_empty() || program.starts_with('/')) => NOT_IN_SHELL.to_owned(),
         _ if software.view().is_some() && dir.ends_with("env/bin") => {
-            "add --here, which brings the environments of this folder".to_owned()
+            "add --here, which brings the environments of this directory".to_owned()
         }
         _ if dir.ends_with("env/bin") && software.has_chosen_python() => CALL_BY_NAME_ADVICE.to_owned(),
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),

@@ -110,7 +110,8 @@ pub(crate) fn returning_key(ctx: &TaskContext, payload: &CheckedCommand) -> Opti
 async fn empty_copy(ctx: &TaskContext, (.., lag): &CopyScope, root: BlobHash) -> Result<FolderCopy, TaskError> {
     let mut listing = TreeListing::fetch(&TaskBlobs(ctx), root).await.map_err(|failure| not_unpacked(ctx, failure))?;
     lag.iter().for_each(|lag| listing.map_dates(|date| lag.device_date(date)));
-    FolderCopy::new(listing).ok_or_else(|| TaskError::invalid("the folder has a path that this device cannot create"))
+    FolderCopy::new(listing)
+        .ok_or_else(|| TaskError::invalid("the directory has a path that this device cannot create"))
 }
 
 impl IdleCopy {

@@ -80,7 +80,7 @@ impl KeptFolder {
         let linked = tokio::task::spawn_blocking(link).await;
         update.spared.extend(linked.map_err(|_| TaskError::stopped())?.map_err(failed)?);
         if !update.spared.is_empty() {
-            let notice = format!("rc-node: the folder keeps its own {}\n", named(&update.spared));
+            let notice = format!("rc-node: the directory keeps its own {}\n", named(&update.spared));
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
         Ok(())

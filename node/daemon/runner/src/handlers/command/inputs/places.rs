@@ -63,7 +63,7 @@ impl CommandHandler {
         let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
         if let Some(refused) = places.iter().find(|place| !is_mounted || !can_place(&place.path, &taken)) {
             return Err(TaskError::invalid(format!(
-                "cannot put anything at {}: that needs sandbox level 2, and a path apart from /dev, /proc, the folder of \
+                "cannot put anything at {}: that needs sandbox level 2, and a path apart from /dev, /proc, the directory of \
                  --here and those of --allowed-path",
                 refused.path.display()
             )));

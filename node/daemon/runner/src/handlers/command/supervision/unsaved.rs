@@ -85,7 +85,7 @@ pub(crate) async fn watch(ctx: &TaskContext, inputs: &Arc<WorkDirSnapshot>, repl
     let mut name: String = file.to_string_lossy().chars().filter(|letter| !letter.is_control()).collect();
     name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
     let notice = format!(
-        "rc-node: {name} goes when the service is restarted, updated or moved; --here keeps its folder, and --volume a directory\n"
+        "rc-node: {name} goes when the service is restarted, updated or moved; --here keeps all its files, and --volume one directory\n"
     );
     ctx.output(OutputStream::Stderr, notice.as_bytes());
     replica.note_unsaved(name);

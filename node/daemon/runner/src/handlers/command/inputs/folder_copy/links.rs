@@ -131,7 +131,7 @@ impl WorkDirSnapshot {
         }
 
         if let Err(error) = mount.arrange(alias, &targets) {
-            tracing::warn!(%error, "cannot put a folder and the targets of its links on one mount");
+            tracing::warn!(%error, "cannot put a directory and the targets of its links on one mount");
             drop(mount.dissolve());
             return None;
         }
@@ -186,7 +186,7 @@ impl WorkDirSnapshot {
     /// Undoes [`Self::restore_links`] after the command's end. A link that is gone counts as removed.
     pub(crate) fn replace_links(&mut self) {
         if let Some(Err(why)) = self.shared_mount.take().map(SharedMount::dissolve) {
-            self.stranded.push(format!("the changes in the directory above the folder stay there: {why}"));
+            self.stranded.push(format!("the changes above the directory of --here stay there: {why}"));
         }
 
         let links = std::mem::take(&mut self.links);

@@ -149,7 +149,7 @@ impl SideMount {
     }
 
     pub(super) fn absence_notice(&self) -> String {
-        let what = if self.guard.is_some() { "the folder of --here" } else { "the input of --data" };
+        let what = if self.guard.is_some() { "the directory of --here" } else { "the input of --data" };
         format!(
             "rc-node: the command creates or removes {} itself, so {what} is not at that path\n",
             self.shown.display()
