@@ -10,6 +10,10 @@ mod terminal;
 pub use search::{ManualHit, search, section_text};
 pub use terminal::to_terminal;
 
+/// The topics of earlier releases that have no page of their own, each with the topic that opens instead.
+const REPLACED_TOPICS: [(&str, &str); 2] =
+    [("getting-started", "joining"), ("troubleshooting-details", "troubleshooting")];
+
 /// A page of the manual.
 pub struct ManualPage {
     /// The name of its file, without the ending.
@@ -23,14 +27,15 @@ pub struct ManualPage {
 }
 
 impl ManualPage {
-    /// The page with this topic.
+    /// The page with this topic, or the page that has replaced it.
     pub fn find(topic: &str) -> Option<&'static Self> {
+        let topic = REPLACED_TOPICS.iter().find(|(old, _)| *old == topic).map_or(topic, |(_, new)| *new);
         PAGES.iter().find(|page| page.topic == topic)
     }
 
     /// The page of the reference that continues this guide.
     pub fn details(&self) -> Option<&'static Self> {
-        Self::find(&format!("{}-details", self.topic))
+        PAGES.iter().find(|page| page.topic.strip_suffix("-details") == Some(self.topic))
     }
 
     /// The path of its file, below `node/docs`.
@@ -141,7 +146,7 @@ pub static PAGES: &[ManualPage] = pages! {
     }
     "Reference: devices" in "reference/devices" {
         "install-details": "packages for each architecture, and what setup adds to a device"
-        "getting-started": "join, find each other, stop, leave"
+        "joining": "words and tickets, setup from a script, addresses, removed devices"
         "phone": "Termux, starting at boot, battery, what Android withholds"
         "laptop": "the lid, sleep, the battery, Macs"
         "windows": "installing, commands without a shell, file names, what is missing"
@@ -150,7 +155,6 @@ pub static PAGES: &[ManualPage] = pages! {
         "web-page": "the cluster in a browser and on a phone"
         "watching"
         "notifications": "a message when a job fails or a device is in trouble"
-        "troubleshooting-details": "rarer symptoms and their causes"
         "upgrading": "what to know when you install a new version"
     }
     "Reference: jobs" in "reference/jobs" {

@@ -186,7 +186,7 @@ fn topics_keep_their_names() {
                  http-api python celery temporal assistants security troubleshooting upgrading glossary architecture \
                  figures retire-cluster tutorial windows cookbook many-files new-files map-jobs sweeps volumes \
                  commands executor install which-command getting-help images undoing limits systems rust devices \
-                 phones-and-laptops one-command jobs-and-undo python-and-rust promises";
+                 phones-and-laptops one-command jobs-and-undo python-and-rust promises troubleshooting-details";
     for topic in known.split(' ') {
         assert!(asked_for(["help", topic].map(OsString::from).into_iter()).is_some(), "{topic}");
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The files to serve.
 pub(super) fn files(dir: Option<&Path>) -> Result<PackageFiles, CliError> {
-    let hint = "name a directory with archives such as rc-node-VERSION-aarch64-musl.tar.gz; see `rc-node help getting-started`";
+    let hint = "name a directory with archives such as rc-node-VERSION-aarch64-musl.tar.gz; see `rc-node help joining`";
     let own = rc_node_base::system::own_program::running_version().ok().and_then(own_program);
     let Some(dir) = dir else {
         let own = own.ok_or_else(|| CliError::usage("only programs for Linux can be served", hint))?;

@@ -47,7 +47,7 @@ pub(super) fn add_profile(host: &AutostartHost) -> Result<(), CliError> {
 }
 
 fn not_added(why: String) -> CliError {
-    let hint = "`rc-node help troubleshooting-details` shows how an administrator adds it";
+    let hint = "`rc-node help troubleshooting#the-sandbox-has-a-low-level` shows how an administrator adds it";
     CliError::new(ExitKind::Failed, "cannot add the AppArmor profile", why, hint)
 }
 
