@@ -77,6 +77,14 @@ rest_for() {
     rc-node policy set windows=default >&2
 }
 
+# with_handler CODE: starts a node, and a Python worker whose CODE defines the task type `h`, for the rest of the line.
+with_handler() {
+    own_node
+    printf 'import dataclasses, os, rc_node\nw = rc_node.Worker()\n%b\nw.serve()\n' "$1" >../w.py
+    /usr/bin/python3 ../w.py >&2 &
+    until rc-node task types -o id | grep -qx h; do kill -0 $! && sleep 0.2 || exit; done
+}
+
 # Runs a Celery worker on the cluster until one task has ended. The task begins with $EFFECT, and then sleeps.
 celery_task() {
     cat >shop.py <<EOF
