@@ -14,6 +14,7 @@ use crate::schedule::{TURN_MAX, TURN_MS};
 use crate::task::{ErrorClass, TaskSpec};
 use crate::volume::volume_permission;
 use crate::{Blocked, DeviceFault, DeviceRecord, Liveness, PeerSnapshot, SchedulerView};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -178,6 +179,18 @@ fn sort_by_device(view: SchedulerView<'_>, replicas: &mut [&ReplicaState<'_>], h
     });
 }
 
+/// The lowest number for a replica of the newest revision, if the load sets their count (rule 33e). An update skips as many
+/// numbers as are missing among the old replicas: 0 and 3 are replaced by 2 and 3. The count is then the distance from
+/// the first new number to the highest old one, also after some old replicas have gone.
+fn first_number(all: &[ReplicaState<'_>], revision: u64) -> u32 {
+    let open = || all.iter().filter(|it| !it.is_ending).map(|it| it.id);
+    let old = BTreeSet::from_iter(open().filter(|id| id.revision < revision).map(|id| id.number));
+    let Some(highest) = old.last() else { return 0 };
+
+    let missing = highest - (old.len() as u32 - 1);
+    open().filter(|id| id.revision == revision).map(|id| id.number).fold(missing, u32::min)
+}
+
 /// The step that ends a replica which another one replaces. Only the holder ends a moving replica, after its last connection.
 fn retirement(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<KeeperStep> {
     if replica.moving.is_none() {
@@ -245,7 +258,9 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     if min < max {
         leaving.sort_by_key(|it| Reverse((it.is_ready, it.id.number)));
     }
-    let earlier = leaving.iter().filter(|it| !is_new(it)).map(|it| it.id.number as usize + 1);
+    let first_number = if min < max { first_number(all, newest.revision) } else { 0 };
+    let old_numbers = leaving.iter().filter(|it| !is_new(it)).map(|it| it.id.number);
+    let earlier = old_numbers.map(|number| number.saturating_sub(first_number) as usize + 1);
     let before_moves = leaving.iter().filter_map(|it| Some(it.moving?.count));
     let count = earlier.chain(before_moves).fold(staying.len(), usize::max).min(max).max(min);
     let has_surplus = staying.len() > count;
@@ -270,7 +285,7 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     }
 
     let wanted = count.min((ready + 1).max(count.saturating_sub(leaving.len())));
-    let free = (0..).filter(|number| !all.iter().any(|it| is_new(it) && it.id.number == *number));
+    let free = (first_number..).filter(|number| !all.iter().any(|it| is_new(it) && it.id.number == *number));
     steps.extend(
         free.clone().take(wanted.saturating_sub(staying.len())).map(|number| KeeperStep::Start(newest.task, number)),
     );

@@ -29,6 +29,10 @@ mutations! {
         "service/keeper.rs": "if !all_keepers_have(view, MOVING_CAPABILITY) {" => "if MUTANT || !all_keepers_have(view, MOVING_CAPABILITY) {";
     }
 
+    "an update counts the numbers of removed replicas" breaks "33e" in Scene("service-range-update") => {
+        "service/keeper.rs": "let first_number = if min < max" => "let first_number = if !MUTANT && min < max";
+    }
+
     "a replica that is not busy counts as quiet" breaks "33k" in Scene("service-load") => {
         "service/scaling.rs": "const fn of_percent(percent: u64) -> Self {"
             => "fn of_percent(percent: u64) -> Self { let percent = if MUTANT && percent < 75 { 0 } else { percent };";

@@ -450,6 +450,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "service-sharing-memory", about: "two revisions reserve memory", draw: services::sharing_memory },
     Scene { name: "beside-a-replica", about: "a command runs on a full device", draw: services::beside },
     Scene { name: "service-load", about: "replicas follow a changing demand", draw: services::load },
+    Scene { name: "service-range-update", about: "an update after shrinking", draw: services::update_after_load },
     Scene { name: "service-forecast", about: "a service scales ahead of its demand", draw: services::forecast },
     Scene { name: "service-moves", about: "a replica follows the better device", draw: services::moves },
     Scene { name: "an-old-service", about: "a service only requires its memory", draw: services::of_an_old_release },

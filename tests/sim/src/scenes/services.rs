@@ -323,6 +323,26 @@ pub(super) fn load(seed: u64) -> Scenario {
     scenario
 }
 
+/// A service grows to three replicas, of which the last gets the fast device. It shrinks to one or two, and is updated.
+pub(super) fn update_after_load(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, 3, 1, 8);
+    let fast = rng.index(3);
+    for (index, device) in scenario.devices.iter_mut().enumerate() {
+        device.speed_permille = Some(if index == fast { 2_000 } else { 1_000 });
+    }
+    for script in scenario.scripts.values_mut() {
+        if ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 1 && id.number < 2) {
+            script.spec.requirements.exclude_devices = [scenario.devices[fast].id.0].into();
+        }
+    }
+
+    for (at, percent) in [(1, 200), (3, if seed.is_multiple_of(2) { 20 } else { 60 })] {
+        add(&mut scenario, ServiceRole::Demand(step(at), percent), Scenario::nothing());
+    }
+    define(&mut scenario, step(6), rng.index(3), 2, 1);
+    scenario
+}
+
 /// A service scales ahead. Its demand rises for even seeds, and is steady but noisy for odd ones.
 pub(super) fn forecast(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::None, 3, 1, 6);

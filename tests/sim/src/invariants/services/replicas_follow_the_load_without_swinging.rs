@@ -1,15 +1,22 @@
-//! While the demand stays the same, the number of replicas moves in one direction only. It comes to rest where they are
-//! neither overloaded nor nearly unused, or at an end of its range.
+//! While the demand stays the same, the number of replicas moves in one direction only, also across an update. It comes
+//! to rest where they are neither overloaded nor nearly unused, or at an end of its range.
 
 use crate::clock::SECOND;
 use crate::invariants::CheckResult;
 use crate::world::SimWorld;
+use std::collections::BTreeSet;
 
 /// Checks whenever a device has looked at the service.
 pub fn check(world: &mut SimWorld) -> CheckResult {
     let (Some((since, percent)), Some((_, service))) = (world.demand(), world.definitions().next_back()) else {
         return Ok(());
     };
+    let revisions = BTreeSet::from_iter((0..world.n()).flat_map(|device| world.ready_revisions(device)));
+    if revisions.len() > 1 {
+        // An update starts a new replica before it stops an old one.
+        return Ok(());
+    }
+
     let ready = world.ready_count();
     let counts = world.service.counts.entry(since).or_default();
     if counts.last() != Some(&ready) {
