@@ -48,6 +48,24 @@ fn a_late_desktop_gets_the_next_replica_and_the_connections_and_keeps_them() {
 
     must(node, &["serve", "scale", "web", "1"]);
     assert_eq!(ready_on(node, 1), [DESKTOP]);
+
+    // The replica that has stayed is the second one, but an update does not count it as two.
+    must(node, &["serve", "scale", "web", "1-2"]);
+    must(node, &["serve", "restart", "web"]);
+    assert_eq!(node.get("/v1/services/web").unwrap()["ready_replicas"], 1);
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_change_returns_while_a_range_has_more_replicas_than_its_minimum() {
+    let trio = with_desktop();
+    let node = &trio.nodes[0];
+    must(node, &add_web(node, "one", &["--replicas", "2"]));
+
+    must(node, &["serve", "scale", "web", "1-3"]);
+    must(node, &["serve", "restart", "web"]);
+
+    assert_eq!(node.get("/v1/services/web").unwrap()["ready_replicas"], 2);
 }
 
 #[test]

@@ -95,6 +95,8 @@ pub(crate) async fn wait(
 
         let hint = format!("{stays}; add the service again to change it, or remove it: rc-node serve rm {name}");
         let why = view.detail.clone().unwrap_or_default();
+        // With a range, the load decides how many replicas stay.
+        let has_surplus = view.ready_replicas > view.replicas_max.unwrap_or(view.replicas);
         let failure = match view.status {
             _ if view.revision > stored.revision => {
                 return Err(CliError::new(ExitKind::Failed, format!("{name} was changed again meanwhile"), "", ""));
@@ -106,7 +108,7 @@ pub(crate) async fn wait(
             ServiceStatus::Failing if own().any(ReplicaView::has_failed) => (why, hint),
             // It has failed earlier, and runs now.
             ServiceStatus::Failing if !ready.is_empty() && !has_older => return Ok(view),
-            ServiceStatus::Ready | ServiceStatus::Stopped if view.ready_replicas <= view.replicas => return Ok(view),
+            ServiceStatus::Ready | ServiceStatus::Stopped if !has_surplus => return Ok(view),
             ServiceStatus::Partial if steady.1.elapsed() >= NO_DEVICE_TIME => return Ok(view),
             ServiceStatus::Waiting if steady.1.elapsed() >= NO_DEVICE_TIME => {
                 let task = last_task.unwrap_or_default();
