@@ -99,6 +99,8 @@ fn a_task_type_with_the_name_of_a_program_stays_a_type() {
 
     let without_node = node.say(&["--config", config, "submit", "--wait", "--", "uname"]);
     assert!(without_node.out.contains("42"), "{without_node:?}");
+    let dry_run = node.say(&["--config", config, "submit", "--dry-run", "--", "uname"]);
+    assert!(dry_run.out.contains("task_type"), "{dry_run:?}");
 
     node.start();
     assert_eq!(node.say(&["submit", "--wait", "--", "uname"]).out, without_node.out);

@@ -19,6 +19,7 @@ use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::typed_line::TypedLine;
 use clap::Parser;
 use rc_node_client::describe::software_lists::find_program;
+use rc_node_config::SettingsLayer;
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::ModuleKind;
 use rc_node_model::command::payload::CommandPayload;
@@ -192,7 +193,9 @@ async fn is_offered_anywhere(
     let paths = NodePaths::of(global, launcher)?;
     let mut session = match NodeSession::if_running(&paths).await? {
         Some(session) => session,
-        None if is_dry_run => return Ok(false),
+        None if is_dry_run => {
+            return Ok(paths.settings(SettingsLayer::default())?.node.scripts.contains_key(task_type));
+        }
         None => NodeSession::daemon_or_embedded(&paths, CommandPermission::Needed).await?,
     };
 
