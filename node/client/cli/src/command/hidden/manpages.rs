@@ -60,7 +60,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("room");
         manpages(dir.path(), &rc_node_manual::CheckoutManual).expect("it is written");
         let page = |name: &str| fs::read_to_string(dir.path().join(name)).expect("a page");
-        assert!(page("rc-node.1").contains("getting\\-started"), "{}", page("rc-node.1"));
+        assert!(page("rc-node.1").contains("joining"), "{}", page("rc-node.1"));
         let exec = page("rc-node-exec.1");
         assert!(exec.contains("\\-\\-arch"), "{exec}");
         assert!(exec.contains("\n  rc\\-node exec \\-\\- uname \\-a\n"), "{exec}");
