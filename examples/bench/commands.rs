@@ -1,6 +1,6 @@
 //! Measures real commands on three nodes, and compares them with other tools (the peers). A batch of `/bin/true` is compared
-//! with dramatiq, Parsl and `xargs`, and `map 'gzip -k {}'` with GNU parallel and `xargs`. All take turns in each round,
-//! and the medians are printed.
+//! with HyperQueue, dramatiq, Parsl and `xargs`, and `map 'gzip -k {}'` with HyperQueue, GNU parallel and `xargs`. All take
+//! turns in each round, and the medians are printed.
 //!
 //! `commands [--quick] [--rounds N] [--before PROGRAM] [--dir DIR]`. `--before` names an earlier `rc-node`, which takes
 //! its turns, too; both then also run `echo` tasks.
@@ -111,8 +111,18 @@ fn measure_peers(options: &CommandsOptions, times: &mut RoundTimes) -> BenchResu
         if Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success()) {
             let mut command = Command::new(program);
             command.args(args);
-            times.add("map_gzip_s", system, compress(command, &scratch.dir.join(system), files)?);
+            times.add("map_gzip_s", system, compress(command, &scratch.dir.join(system), files, seconds)?);
         }
+    }
+
+    if let Some(mut job) = peers::hyperqueue(&["/bin/true"]) {
+        let lines = scratch.dir.join("lines");
+        fs::write(&lines, "1\n".repeat(2 * files))?;
+        job.stdin(File::open(lines)?);
+        times.add("batch_of_true_s", "hyperqueue", printed_seconds(job)?);
+    }
+    if let Some(job) = peers::hyperqueue(&["gzip", "-k"]) {
+        times.add("map_gzip_s", "hyperqueue", compress(job, &scratch.dir.join("hyperqueue"), files, printed_seconds)?);
     }
     Ok(())
 }
@@ -145,7 +155,7 @@ async fn measure_nodes(
 
     let mut map = cluster.command(0)?;
     map.args(["map", "gzip -k {}"]);
-    times.add("map_gzip_s", system, compress(map, &cluster.dir.join("files"), files)?);
+    times.add("map_gzip_s", system, compress(map, &cluster.dir.join("files"), files, seconds)?);
 
     if options.before.is_some() {
         // The first batch is a warm-up.
@@ -182,9 +192,18 @@ fn seconds(mut command: Command) -> BenchResult<f64> {
     if output.status.success() { Ok(took) } else { Err(String::from_utf8_lossy(&output.stderr).into()) }
 }
 
-/// Gives a program the names of new files, which it must compress. Returns its seconds. The files contain
-/// random digits, so they shrink to half their size.
-fn compress(mut command: Command, dir: &Path, files: usize) -> BenchResult<f64> {
+/// Runs a program that must succeed, and returns the seconds that it has measured itself and printed last.
+fn printed_seconds(mut command: Command) -> BenchResult<f64> {
+    let output = command.output()?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into());
+    }
+    Ok(String::from_utf8(output.stdout)?.lines().last().ok_or("no time was printed")?.parse()?)
+}
+
+/// Gives a program the names of new files, which it must compress. Returns its seconds, according to `time`. The files
+/// contain random digits, so they shrink to half their size.
+fn compress(mut command: Command, dir: &Path, files: usize, time: fn(Command) -> BenchResult<f64>) -> BenchResult<f64> {
     fs::create_dir(dir)?;
     let mut names = String::new();
     let mut number = 1_u64;
@@ -202,7 +221,7 @@ fn compress(mut command: Command, dir: &Path, files: usize) -> BenchResult<f64> 
     seconds(Command::new("sync"))?;
 
     command.current_dir(dir).stdin(File::open(dir.join("names"))?);
-    let took = seconds(command)?;
+    let took = time(command)?;
 
     let made = names.lines().filter(|name| dir.join(format!("{name}.gz")).exists()).count();
     if made == files { Ok(took) } else { Err(format!("{made} of {files} files are compressed").into()) }

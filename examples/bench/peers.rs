@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::process::{Command, Stdio};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python/benchmarks/peers.py");
+const HYPERQUEUE_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python/benchmarks/hyperqueue_job.py");
 
 /// The speed of a task system.
 pub(crate) struct SystemSpeed {
@@ -50,4 +51,19 @@ pub(crate) fn compare(batch: usize, sequential: usize, rc_node: &SystemSpeed) ->
         figure(&format!("sequential_p50_ratio_to_{name}"), rc_node.p50_ms / speed.p50_ms);
     }
     Ok(())
+}
+
+/// Returns a command that runs `program` in HyperQueue for each line of its input, and prints the seconds of that job.
+/// `None` if `python3` lacks HyperQueue.
+pub(crate) fn hyperqueue(program: &[&str]) -> Option<Command> {
+    let import = Command::new("python3").args(["-c", "import hyperqueue"]).output().ok()?;
+    if !import.status.success() {
+        return None;
+    }
+
+    // Its server listens on all addresses.
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--net", "sh", "-c", r#"ip link set lo up && exec python3 "$0" "$@""#]);
+    command.arg(HYPERQUEUE_SCRIPT).args(program);
+    Some(command)
 }
