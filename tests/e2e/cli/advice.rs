@@ -80,7 +80,7 @@ fn an_ended_task_needs_no_advice_and_a_cancelled_one_is_not_cancelling() {
     [ID]
     --- stderr
     no device has the task type nosuch; `rc-node cancel last` cancels the task; a type of your own needs its worker (rc-node help task-types)
-    for a program, put your options before the -- of: rc-node exec -- nosuch
+    for a program, with your options before the --, run: rc-node exec -- nosuch
     ");
     // The answer may come before the end, but the end is no more than a write to disk away.
     let said = node.say(&["cancel", &id]);

@@ -15,7 +15,7 @@ use std::path::Path;
 pub(crate) fn instead_of_type(typed: &str) -> String {
     match nearest(typed, BUILT_IN.iter().map(|known| known.name)) {
         Some(known) if !Path::new(typed).is_file() => format!("for the type {known}, run: rc-node submit {known}"),
-        _ => format!("for a program, put your options before the -- of: {}", as_command(&[typed.to_owned()])),
+        _ => format!("for a program, with your options before the --, run: {}", as_command(&[typed.to_owned()])),
     }
 }
 
