@@ -50,6 +50,7 @@ unprivileged() {
 api() { curl -s --unix-socket "$RC_NODE_DATA_DIR/node.sock" "http://localhost$1" "${@:2}"; }
 
 # own_node [FLAG…]: starts a node, $node, for the rest of the line. It ends with the line, like all its background jobs.
+# shellcheck disable=SC2120
 own_node() {
     export RC_NODE_DATA_DIR=${PWD%/*}/own-node
     rc-node run --http off --allow command,network_access "$@" >/dev/null 2>&1 &
