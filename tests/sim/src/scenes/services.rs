@@ -81,6 +81,17 @@ pub(super) fn service(seed: u64, class: FaultClass, devices: usize, replicas: us
     (scenario, rng)
 }
 
+/// Makes one device twice as fast as the others, also for the replicas.
+fn make_fast(scenario: &mut Scenario, fast: usize) {
+    for (index, device) in scenario.devices.iter_mut().enumerate() {
+        device.speed_permille = Some(if index == fast { 2_000 } else { 1_000 });
+    }
+    // The speed does not count for a task that only waits.
+    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
+        script.spec.task_type = COMMAND.to_owned();
+    }
+}
+
 /// The service is updated, a device is drained, and then a revision fails. For every second seed, two revisions must not
 /// share a device, and no device is spare.
 pub(super) fn updates(seed: u64) -> Scenario {
@@ -327,14 +338,9 @@ pub(super) fn load(seed: u64) -> Scenario {
 pub(super) fn update_after_load(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::None, 3, 1, 8);
     let fast = rng.index(3);
-    for (index, device) in scenario.devices.iter_mut().enumerate() {
-        device.speed_permille = Some(if index == fast { 2_000 } else { 1_000 });
-    }
-    for script in scenario.scripts.values_mut() {
-        if ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 1 && id.number < 2) {
-            script.spec.requirements.exclude_devices = [scenario.devices[fast].id.0].into();
-        }
-    }
+    make_fast(&mut scenario, fast);
+    put(&mut scenario, step(0) - SECOND, InjectedFault::Pause(fast, true));
+    put(&mut scenario, step(1) + 25 * SECOND, InjectedFault::Resume(fast));
 
     for (at, percent) in [(1, 200), (3, if seed.is_multiple_of(2) { 20 } else { 60 })] {
         add(&mut scenario, ServiceRole::Demand(step(at), percent), Scenario::nothing());
@@ -361,13 +367,7 @@ pub(super) fn moves(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
     let (mut scenario, mut rng) = service(seed, FaultClass::None, devices, 1, 8);
     let fast = rng.index(devices);
-    for (index, device) in scenario.devices.iter_mut().enumerate() {
-        device.speed_permille = Some(if index == fast { 2_000 } else { 1_000 });
-    }
-    // The speed does not count for a task that only waits.
-    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
-        script.spec.task_type = COMMAND.to_owned();
-    }
+    make_fast(&mut scenario, fast);
 
     define(&mut scenario, step(3), rng.index(devices), 1, 2);
     define(&mut scenario, step(4), rng.index(devices), 1, 1);
