@@ -72,7 +72,9 @@ class Tansu(test_kafka.Kafka):
         admin.create_topics([NewTopic(name, 3, 1)])[name].result(PATIENCE)
 
 
-class RabbitMq(ConsumerCase):
+class RabbitMqCase(ConsumerCase):
+    """The tests of a class share their node and the files of the broker, so each test has its own class."""
+
     def start_broker(self):
         port, mapper = free_port(), free_port()
         # RabbitMQ would start a port mapper that outlives it.
@@ -91,6 +93,8 @@ class RabbitMq(ConsumerCase):
         wait_until(self, broker, lambda: listens(port))
         return f"amqp://guest:guest@127.0.0.1:{port}"
 
+
+class RabbitMqCommands(RabbitMqCase):
     def test_each_message_is_one_task_across_crashes(self):
         needs("pika", "rabbitmq-server")
         import pika
@@ -138,6 +142,8 @@ class RabbitMq(ConsumerCase):
         wait_until(self, self.node.process, is_drained)
         self.assert_one_task_for_each_message(sent)
 
+
+class RabbitMqTypes(RabbitMqCase):
     def test_a_message_with_a_type_is_one_task_for_each_id(self):
         needs("pika", "rabbitmq-server")
         import pika
@@ -159,7 +165,7 @@ class RabbitMq(ConsumerCase):
         consumer = self.start(sys.executable, EXAMPLE, url, "events", **variables)
         wait_until(self, consumer, lambda: len(self.client.tasks()) >= 2)
         results = [self.client.result(task["task_id"], PATIENCE) for task in self.client.tasks()]
-        self.assertCountEqual(results, [{"echo": {"message": text}} for text in ("one", "two")])
+        self.assertCountEqual(results, [{"message": text} for text in ("one", "two")])
         self.assertEqual(channel.queue_declare("events.rejected", passive=True).method.message_count, 5)
 
 
