@@ -12,7 +12,7 @@ concurrency:
   group: checks-${{ github.ref }}
   cancel-in-progress: true
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   RUSTUP_AUTO_INSTALL: 1
   CARGO_INCREMENTAL: 0
 

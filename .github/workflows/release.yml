@@ -5,7 +5,7 @@ on:
 permissions:
   contents: read
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   RUSTUP_AUTO_INSTALL: 1
 
 jobs:
@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The script needs root on Debian, and tries each package in namespaces.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5

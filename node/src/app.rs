@@ -103,7 +103,6 @@ impl App {
     ///
     /// Call it first in a plain `fn main`, outside of any async runtime: the node starts the same executable again for
     /// its worker processes.
-    #[must_use]
     pub fn main(self) -> ExitCode {
         let mut args = std::env::args_os().skip(1);
         if args.next().is_some_and(|first| first == "__worker") {

@@ -22,7 +22,6 @@ use std::time::Duration;
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(85);
 
 /// Runs the program with the process's arguments.
-#[must_use]
 pub fn main() -> ExitCode {
     main_with(&STOCK_LAUNCHER)
 }

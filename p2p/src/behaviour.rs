@@ -1,5 +1,7 @@
 //! The libp2p protocols that run on every connection. The event loop handles what they report.
 
+#![expect(unreachable_code, reason = "the derive macro forwards the events of `connection_limits`, which has none")]
+
 use libp2p::{connection_limits, identify, swarm::NetworkBehaviour};
 
 use crate::discovery::protocols;

@@ -72,8 +72,8 @@ impl FromStr for BlobHash {
             return Err(ParseHashError);
         }
         let mut hash = [0; 32];
-        for (byte, pair) in hash.iter_mut().zip(text.chunks_exact(2)) {
-            *byte = nibble(pair[0])? << 4 | nibble(pair[1])?;
+        for (byte, &[high, low]) in hash.iter_mut().zip(text.as_chunks().0) {
+            *byte = nibble(high)? << 4 | nibble(low)?;
         }
         Ok(Self(hash))
     }

@@ -13,7 +13,7 @@ use serde::ser::{Serialize, Serializer};
 pub struct DeviceId(pub [u8; 16]);
 
 /// A list of devices that is usually too short to need the heap.
-pub(crate) type FewDevices = smallvec::SmallVec<[DeviceId; 4]>;
+pub(crate) type FewDevices = smallvec::SmallVec<DeviceId, 4>;
 
 /// A task's id: 48 bits of wall-clock milliseconds, for people only, and 80 bits of a hash of the request.
 ///

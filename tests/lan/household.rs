@@ -40,9 +40,9 @@ impl Household {
         lan.net.shape(2, Link { delay_ms: 10, loss_percent: 1, mbit: Some(50), ..Link::default() });
 
         lan.join(&[0, 1, 2]);
-        for host in 0..PHONE {
+        for (host, device) in lan.devices[..PHONE].iter_mut().enumerate() {
             let allowed = if host == LAPTOP { "command,serve" } else { "command,serve,publish" };
-            lan.devices[host].flags = ["--allow", allowed, "--max-concurrent-tasks", "3"].map(String::from).into();
+            device.flags = ["--allow", allowed, "--max-concurrent-tasks", "3"].map(String::from).into();
         }
         lan.start(&[0, 1, 2]);
         lan.see_each_other(&[0, 1, 2], PATIENCE);

@@ -204,7 +204,7 @@ async fn a_forged_device_record_makes_nobody_run_anything_and_is_forgotten() {
     // A record that looks like the device's own. The device contradicts it within about a second, so it is sent again
     // until a device has acted on it.
     let lies = async {
-        for n in 1.. {
+        for n in 1..=u64::MAX {
             street.liar.gossips(wire::encode_record(&record(honest.sequence + 100 * n)));
             tokio::time::sleep(Duration::from_millis(200)).await;
         }

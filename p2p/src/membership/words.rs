@@ -51,13 +51,13 @@ pub fn random_words() -> Result<String, io::Error> {
     getrandom::fill(&mut bytes).map_err(io::Error::other)?;
 
     // The list has 2,048 words, which divides 65,536, so the remainder makes every word equally likely.
-    let words: Vec<_> = bytes.chunks_exact(2).map(|pair| list[word_index(pair) % list.len()]).collect();
+    let words: Vec<_> = bytes.as_chunks().0.iter().map(|pair| list[word_index(pair) % list.len()]).collect();
     Ok(words.join(" "))
 }
 
 /// Reads two big-endian bytes as an index into the word list.
-fn word_index(pair: &[u8]) -> usize {
-    usize::from(u16::from_be_bytes([pair[0], pair[1]]))
+fn word_index(pair: &[u8; 2]) -> usize {
+    usize::from(u16::from_be_bytes(*pair))
 }
 
 /// Reads the words of an invitation as people type them: in any case, and the first four letters of each are enough.
@@ -97,7 +97,7 @@ pub(crate) fn to_bytes(words: &str) -> Option<[u8; WORDS_BYTES]> {
 /// Reads what [`to_bytes`] wrote.
 pub(crate) fn from_bytes(bytes: &[u8; WORDS_BYTES]) -> Option<String> {
     let list = bip39::Language::English.word_list();
-    let words: Option<Vec<_>> = bytes.chunks_exact(2).map(|pair| list.get(word_index(pair)).copied()).collect();
+    let words: Option<Vec<_>> = bytes.as_chunks().0.iter().map(|pair| list.get(word_index(pair)).copied()).collect();
     Some(words?.join(" "))
 }
 

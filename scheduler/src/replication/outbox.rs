@@ -111,7 +111,7 @@ impl RecordReplicator<'_> {
             first.extend([lease.to, lease.by]);
             first.extend(state.copy.map(|copy| copy.to));
         } else if entry.spec().idempotency_key.is_some() {
-            first.extend_from_slice(entry.replica_set());
+            first.extend(entry.replica_set());
         }
         first
     }

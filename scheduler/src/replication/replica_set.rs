@@ -27,7 +27,7 @@ pub(crate) fn rendezvous(device: DeviceId, task: TaskId) -> (u64, DeviceId) {
 /// The first `size` of `devices` in rendezvous order.
 pub(crate) fn first(devices: impl Iterator<Item = DeviceId>, task: TaskId, size: usize) -> FewDevices {
     // Selecting three of a thousand devices is cheaper than sorting all of them.
-    let mut best = SmallVec::<[_; 4]>::new();
+    let mut best = SmallVec::<_, 4>::new();
     for ranked in devices.map(|device| rendezvous(device, task)) {
         if best.len() < size || best.last().is_some_and(|last| ranked > *last) {
             let at = best.partition_point(|other| *other > ranked);
@@ -67,7 +67,7 @@ impl RecordReplicator<'_> {
 
 /// The other devices to which this one pushes facts of a task that they have not stored (rule 14).
 pub(crate) fn push_targets(env: &LocalContext, peers: &PeerSessions, task: TaskId, entry: &RecordEntry) -> FewDevices {
-    let mut targets = FewDevices::from_slice(entry.replica_set());
+    let mut targets = FewDevices::from(entry.replica_set());
     entry.acceptors().for_each(|device| add(&mut targets, device));
     // Any device with a replica may come to coordinate the task, and must then know what is known here.
     entry.replicas().expected().for_each(|device| add(&mut targets, device));

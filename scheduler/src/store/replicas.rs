@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 pub(crate) struct ReplicaStates {
     /// The slots on this device's disk.
     here: SlotSet,
-    others: SmallVec<[ReplicaState; 2]>,
+    others: SmallVec<ReplicaState, 2>,
 }
 
 /// The parts of a record that another device has.

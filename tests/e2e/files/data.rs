@@ -51,7 +51,7 @@ fn files_and_directories_are_linked_to_the_store_and_are_no_output() {
     assert_eq!(exec(&trio.nodes[0], here.path(), &flags, line).out, first.out, "nothing is made again");
     rc_rig::needs!(SandboxLevel(1, trio.nodes[1].sandbox_level()));
     let inode = |byte| stored(&trio.nodes[1], &vec![byte; LARGE_BYTES]).and_then(|file| file.metadata().ok());
-    let [model, large] = [b'm', b'l'].map(|byte| inode(byte).expect("it is stored").ino());
+    let [model, large] = b"ml".map(|byte| inode(byte).expect("it is stored").ino());
     assert!(first.out.starts_with(&format!("{model}\n{large}\n")), "{first:?}");
 
     let all = exec(&trio.nodes[2], here.path(), &["--all", "--data", "set"], "cat set/small/7");

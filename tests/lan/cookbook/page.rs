@@ -31,7 +31,7 @@ impl PageSession {
 
     pub fn parse(text: &str) -> Self {
         let (mut files, mut steps) = (Vec::new(), Vec::<PageStep>::new());
-        for pair in text.split("```").collect::<Vec<_>>().chunks_exact(2) {
+        for pair in text.split("```").collect::<Vec<_>>().as_chunks::<2>().0 {
             let (language, block) = pair[1].split_once('\n').expect("a block");
             if let Some((_, name)) = pair[0].trim_end().strip_suffix("`:").and_then(|line| line.rsplit_once("as `")) {
                 files.push((name.to_owned(), block.to_owned()));

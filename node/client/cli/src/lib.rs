@@ -47,7 +47,6 @@ use std::io::Write;
 use std::process::ExitCode;
 
 /// Runs the command line with the process's arguments.
-#[must_use]
 pub fn run_with(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> ExitCode {
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();
@@ -65,7 +64,6 @@ pub fn run_with(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> 
 /// Runs the agent for a request with `DEVICE:/path`.
 #[cfg(unix)]
 #[doc(hidden)]
-#[must_use]
 pub fn run_agent(launcher: &'static dyn NodeLauncher) -> ExitCode {
     exit_code(command::run_agent(launcher))
 }

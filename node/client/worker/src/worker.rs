@@ -109,7 +109,6 @@ impl<'a> Worker<'a> {
     }
 
     /// Like [`serve`](Self::serve), but prints the error. For the end of `fn main`.
-    #[must_use]
     pub fn main(self) -> ExitCode {
         let Err(error) = self.serve();
         eprintln!("error: {error}");

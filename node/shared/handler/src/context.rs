@@ -433,11 +433,11 @@ impl TaskContext {
         if let Some(more) = usage.cpu_micros {
             let add = |now: u64| Some(if now == UNKNOWN { more } else { now.saturating_add(more) });
             // The closure always returns `Some`, so the update cannot fail.
-            let _ = self.shared.cpu_micros.fetch_update(order, order, add);
+            let _ = self.shared.cpu_micros.try_update(order, order, add);
         }
         if let Some(bytes) = usage.memory_bytes_max {
             let max = |now: u64| Some(if now == UNKNOWN { bytes } else { now.max(bytes) });
-            let _ = self.shared.memory_bytes.fetch_update(order, order, max);
+            let _ = self.shared.memory_bytes.try_update(order, order, max);
         }
     }
 

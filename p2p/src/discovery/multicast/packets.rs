@@ -46,7 +46,8 @@ pub(super) fn answer(me: PeerId, announced: &[SocketAddr], ttl: Duration) -> Res
 
     for socket in announced.iter().take(ADDRESSES_MAX) {
         let text = format!("{ADDRESS_KEY}{}/p2p/{me}", addresses::from_socket(*socket));
-        message.add_additional(Record::from_rdata(instance.clone(), ttl, RData::TXT(TXT::new(vec![text]))));
+        let entry = TXT::try_from(text).map_err(|error| ProtoError::from(error.to_string()))?;
+        message.add_additional(Record::from_rdata(instance.clone(), ttl, RData::TXT(entry)));
     }
     message.to_vec()
 }

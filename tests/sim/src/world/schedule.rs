@@ -205,7 +205,8 @@ impl SimWorld {
         let latest_first = self.now.checked_sub(ACTS_WITHIN)?;
         let dues = self.scripts.iter().enumerate().filter_map(|(script, it)| Some((it.due?, script)));
         let (_, script) = dues.filter(|(due, _)| *due <= latest_first).max()?;
-        Some((script, self.there_since(latest_first)?)).filter(|_| !self.may_be_left_out(script))
+        let since = self.there_since(latest_first)?;
+        (!self.may_be_left_out(script)).then_some((script, since))
     }
 
     /// A device that has been able to act on due times since this time.

@@ -81,7 +81,7 @@ pub(super) fn forecast(
         let mut ran = TimeSpan(0);
         let runs_at = report.attempts.last().filter(|_| asked.replay.is_none()).and_then(|attempt| {
             let device = Some(attempt.device).filter(|device| ids.contains(device))?;
-            Some((device, attempt.started_wall_ms?)).filter(|_| attempt.finished_wall_ms.is_none())
+            attempt.finished_wall_ms.is_none().then_some((device, attempt.started_wall_ms?))
         });
         if let Some((device, started)) = runs_at {
             spec.requirements.only_devices = [device].into();

@@ -42,7 +42,7 @@ impl TaskFiles {
         }
 
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
-        let table = Some(&payload[INPUTS_FIELD]).filter(|_| spec.task_type == "command");
+        let table = (spec.task_type == "command").then_some(&payload[INPUTS_FIELD]);
         let table = table.and_then(|table| InlineFiles::deserialize(table).ok()).unwrap_or_default();
         let mut inline: Vec<_> = table.hashes().collect();
         blobs.extend(inline.iter().map(|hash| (*hash, None)));

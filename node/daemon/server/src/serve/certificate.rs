@@ -31,6 +31,7 @@ impl TlsCertificate {
         let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         let chain = chain.map_err(|error| failed(certificate, &error))?;
         let private = PrivateKeyDer::from_pem_file(key).map_err(|error| failed(key, &error))?;
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but libp2p builds it anyway")]
         let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

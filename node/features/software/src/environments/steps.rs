@@ -334,7 +334,8 @@ impl<'a> InstallSteps<'a> {
             if !has_ended || self.sandbox.tier() == SandboxTier::Limits {
                 process.kill_tree(vec![format!("{MARK}={}", mark.display())]).await;
             }
-            Some(process.wait().await).filter(|_| !is_late)
+            let end = process.wait().await;
+            (!is_late).then_some(end)
         };
 
         let exit = {

@@ -76,8 +76,7 @@ impl HashTree {
         if list.len() as u64 != list_bytes(blob.bytes) {
             return None;
         }
-        let list: Vec<ChainingValue> =
-            list.chunks_exact(ENTRY_BYTES).filter_map(|entry| entry.try_into().ok()).collect();
+        let list: Vec<ChainingValue> = list.as_chunks::<ENTRY_BYTES>().0.to_vec();
         (list.is_empty() || root(&list) == blob.hash).then_some(Self { blob, list })
     }
 

@@ -202,7 +202,7 @@ pub(super) fn encode_header(number: u32, salt: u32) -> [u8; HEADER_LEN] {
 
 pub(super) fn decode_header(bytes: &[u8]) -> SegmentHeader {
     let mut found = SegmentHeader::Damaged;
-    for copy in bytes.chunks_exact(HEADER_COPY_LEN).take(2) {
+    for copy in bytes.as_chunks::<HEADER_COPY_LEN>().0.iter().take(2) {
         if &copy[..8] != MAGIC || crc(0, 0, &copy[..28]) != u32_at(copy, 28) {
             continue;
         }

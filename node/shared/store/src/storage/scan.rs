@@ -85,7 +85,7 @@ impl SegmentScanner {
         let from = ((offset - self.window_at) as usize).min(self.window.len());
         let rest = &self.window[from..];
         // Compares whole blocks first, because most zeros are preallocated megabytes.
-        let blocks = rest.chunks_exact(ZEROS.len()).take_while(|block| *block == ZEROS).count();
+        let blocks = rest.as_chunks::<{ ZEROS.len() }>().0.iter().take_while(|block| **block == ZEROS).count();
         let from = blocks * ZEROS.len();
         let more = rest[from..].iter().position(|byte| *byte != 0);
         Ok(more.map_or(rest.len(), |at| from + at) as u64)

@@ -44,7 +44,7 @@ async fn a_change_stores_only_a_few_blobs() {
         sh(&place.top, change);
         let (root, stored) = (place.store().await.root, place.take_stored());
         assert!(stored.len() <= blobs_max && stored.iter().all(|blob| blob.bytes != LARGE_BYTES as u64), "{change}");
-        assert_eq!(stored.last(), Some(&root).filter(|_| blobs_max > 0), "{change}");
+        assert_eq!(stored.last(), (blobs_max > 0).then_some(&root), "{change}");
     }
     let copy = place.unpack(place.store().await.root, "copy", UnpackOptions::default()).await.expect("a valid tree");
     assert_eq!(described(&copy), described(&place.top));

@@ -193,6 +193,7 @@ impl HttpDialler {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             roots
         });
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but libp2p builds it anyway")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

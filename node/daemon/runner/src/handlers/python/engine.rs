@@ -6,9 +6,10 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use monty::MontyRun;
+use monty_types::unstable::{self, MontyNode, NodeId};
 use monty_types::{
-    CompileOptions, ExcType, MontyException, MontyObject, PrintWriter, PrintWriterCallback, ResourceLimits,
-    ResourceTracker,
+    CompileOptions, DateTimeSource, ExcType, MontyException, MontyObject, ObjectRef, OsPolicy, PrintWriter,
+    PrintWriterCallback, ProcessTime, ResourceLimits, ResourceTracker, SleepMode,
 };
 use serde_json::{Map, Number, Value};
 
@@ -159,21 +160,23 @@ pub(super) fn evaluate(
     let begin = Instant::now();
     // This only limits single values, before they are computed. Counting all memory would need the engine's own
     // allocator in the whole node, so the process limit covers the rest.
-    let bounds = ResourceLimits::default().max_duration(limits.time).max_memory(limits.memory_bytes);
+    let bounds = ResourceLimits::default().max_feed_duration(limits.time).max_memory(limits.memory_bytes);
     let tracker = ResourceTracker::new(bounds);
     let value = MontyRun::new(code, "<expression>", Vec::new(), CompileOptions::default())
-        .and_then(|program| program.run(Vec::new(), tracker, PrintWriter::Callback(printed)))
+        .and_then(|program| {
+            program.with_os_policy(os_policy()).run(Vec::new(), tracker, PrintWriter::Callback(printed))
+        })
         .map_err(|error| failure(&error, begin.elapsed() >= limits.time))?;
-    if value.deep_host_size() > RESULT_BYTES_MAX {
+    if unshared_bytes(&value) > RESULT_BYTES_MAX {
         return Err(too_large());
     }
 
-    match json(&value, 0) {
+    match json(value.as_ref(), 0) {
         Some(result) => Ok(EvalValue { result, repr: None }),
         None => {
-            let repr = match value {
-                MontyObject::Repr(repr) => repr,
-                value => value.py_repr(),
+            let repr = match unstable::root_node(&value) {
+                MontyNode::Repr(repr) => repr.clone(),
+                _ => value.py_repr(),
             };
             if repr.len() > RESULT_BYTES_MAX {
                 return Err(too_large());
@@ -181,6 +184,30 @@ pub(super) fn evaluate(
             Ok(EvalValue { result: Value::Null, repr: Some(repr) })
         }
     }
+}
+
+/// Makes clocks and sleeps raise an error. By default, the interpreter would give UTC as the local time, cut a sleep to ten
+/// seconds, and report no CPU time.
+fn os_policy() -> OsPolicy {
+    OsPolicy {
+        datetime: DateTimeSource::CallHost,
+        sleep: SleepMode::CallHost,
+        process_time: ProcessTime::Elapsed,
+        ..OsPolicy::default()
+    }
+}
+
+/// The memory of a value if it had a copy of a part wherever it refers to one, as its JSON and its text have.
+fn unshared_bytes(value: &MontyObject) -> usize {
+    let (graph, root) = unstable::graph_parts(value);
+    // Each node comes after its children.
+    let mut sizes = Vec::<usize>::with_capacity(graph.len());
+    for node in graph.nodes() {
+        let mut size = node.decoded_size();
+        node.for_each_child(|child| size = size.saturating_add(sizes[child.index()] - size_of::<NodeId>()));
+        sizes.push(size);
+    }
+    sizes[root.index()]
 }
 
 fn too_large() -> (EvalFailure, String) {
@@ -216,24 +243,24 @@ fn may_be_missing(raised: ExcType, text: &str) -> bool {
 
 /// The value as `json.dumps` would write it. `None` if that would fail, give invalid JSON (NaN, infinity) or lose
 /// precision (integers beyond 64 bits).
-fn json(value: &MontyObject, depth: usize) -> Option<Value> {
+fn json(value: ObjectRef<'_>, depth: usize) -> Option<Value> {
     if depth > RESULT_DEPTH_MAX {
         return None;
     }
 
-    let list = |items: &[MontyObject]| items.iter().map(|item| json(item, depth + 1)).collect::<Option<Vec<_>>>();
-    Some(match value {
-        MontyObject::None => Value::Null,
-        MontyObject::Bool(b) => Value::Bool(*b),
-        MontyObject::Int(n) => Value::from(*n),
-        MontyObject::BigInt(n) => Value::from(n.to_string().parse::<u64>().ok()?),
-        MontyObject::Float(x) => Value::Number(Number::from_f64(*x)?),
-        MontyObject::String(s) => Value::String(s.clone()),
-        MontyObject::List(items) | MontyObject::Tuple(items) => Value::Array(list(items)?),
-        MontyObject::NamedTuple { values, .. } => Value::Array(list(values)?),
-        MontyObject::Dict(pairs) => {
+    Some(match unstable::node(value) {
+        MontyNode::None => Value::Null,
+        MontyNode::Bool(b) => Value::Bool(*b),
+        MontyNode::Int(n) => Value::from(*n),
+        MontyNode::BigInt(n) => Value::from(n.to_string().parse::<u64>().ok()?),
+        MontyNode::Float(x) => Value::Number(Number::from_f64(*x)?),
+        MontyNode::String(s) => Value::String(s.clone()),
+        MontyNode::List(_) | MontyNode::Tuple(_) | MontyNode::NamedTuple { .. } => {
+            value.items()?.into_iter().map(|item| json(item, depth + 1)).collect::<Option<_>>()?
+        }
+        MontyNode::Dict(_) => {
             let mut map = Map::new();
-            for (k, v) in pairs.iter() {
+            for (k, v) in value.pairs()? {
                 // Two keys with the same text would lose one entry.
                 if map.insert(key(k)?, json(v, depth + 1)?).is_some() {
                     return None;
@@ -246,14 +273,14 @@ fn json(value: &MontyObject, depth: usize) -> Option<Value> {
 }
 
 /// A dictionary's key as `json.dumps` writes it.
-fn key(value: &MontyObject) -> Option<String> {
-    Some(match value {
-        MontyObject::String(s) => s.clone(),
-        MontyObject::Int(n) => n.to_string(),
-        MontyObject::BigInt(n) => n.to_string(),
-        MontyObject::Float(_) => value.py_repr(),
-        MontyObject::Bool(b) => b.to_string(),
-        MontyObject::None => "null".to_owned(),
+fn key(value: ObjectRef<'_>) -> Option<String> {
+    Some(match unstable::node(value) {
+        MontyNode::String(s) => s.clone(),
+        MontyNode::Int(n) => n.to_string(),
+        MontyNode::BigInt(n) => n.to_string(),
+        MontyNode::Float(_) => value.py_repr(),
+        MontyNode::Bool(b) => b.to_string(),
+        MontyNode::None => "null".to_owned(),
         _ => return None,
     })
 }

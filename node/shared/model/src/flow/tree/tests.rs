@@ -137,3 +137,14 @@ fn positions_match_a_simple_count() {
     let full = "y".repeat(MARK_EVERY);
     assert_eq!(LineIndex::new(&full).of(MARK_EVERY), SourcePosition { line: 1, column: MARK_EVERY + 1 });
 }
+
+#[test]
+fn invalid_yaml_that_earlier_releases_accept_keeps_its_meaning() {
+    for (text, expected) in [
+        ("argv: [test, a, >=, |]", json!({"argv": ["test", "a", ">=", "|"]})),
+        ("run: echo \x1b[1m", json!({"run": "echo \x1b[1m"})),
+        ("argv:\n- 'one\ntwo'", json!({"argv": ["one two"]})),
+    ] {
+        assert_eq!(value(FlowFormat::Yaml, text), expected, "{text}");
+    }
+}

@@ -48,7 +48,7 @@ impl TraceIds {
         // Ignore an impossible time, before 2020 or after 2089, and continue from the last id.
         let now = if ms >> MS_BITS == 0 { ms << SEQUENCE_BITS } else { 0 };
         let step = |last: u64| Some((last + 1).max(now));
-        let last = self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, step).unwrap_or_default();
+        let last = self.last.try_update(Ordering::Relaxed, Ordering::Relaxed, step).unwrap_or_default();
         let this = (last + 1).max(now);
         let sequence = this & ((1 << SEQUENCE_BITS) - 1);
         let ms = (this >> SEQUENCE_BITS) & ((1 << MS_BITS) - 1);

@@ -47,7 +47,7 @@ fn a_store_of_a_later_version_is_refused_and_left_alone() {
     let dir = tempfile::tempdir().expect("dir");
     let path = dir.path().join("0000000001.log");
     let mut bytes = fs::read(golden_file(VERSION_1)).expect("read");
-    for copy in bytes[..64].chunks_exact_mut(32) {
+    for copy in bytes[..64].as_chunks_mut::<32>().0 {
         copy[8] = 9;
         let sum = crc32fast::hash(&copy[..28]);
         copy[28..].copy_from_slice(&sum.to_le_bytes());

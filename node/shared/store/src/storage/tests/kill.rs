@@ -97,7 +97,7 @@ fn child_under_load() {
         other => panic!("{other:?}"),
     })
     .expect("start");
-    for n in from.. {
+    for n in from..=u64::MAX {
         let mut batch = put_batch(n, "a", &value(n));
         batch.put(task(n), b"b", &value(n + 1)).expect("put");
         batch.put_cell("highest", &n.to_le_bytes()).expect("put");

@@ -62,7 +62,7 @@ impl ByteWindow {
             0 => self.total,
             all => self.start + (all - bytes.len() + text.len()) as u64,
         };
-        Some((text, next, self.total)).filter(|_| !text.contains('\0'))
+        (!text.contains('\0')).then_some((text, next, self.total))
     }
 }
 

@@ -123,6 +123,23 @@ fn failures_say_what_python_says() {
 }
 
 #[test]
+fn a_shared_part_of_a_result_counts_each_time() {
+    assert!(run("list(range(14_500))").is_ok());
+    assert!(run("[[0] * 100] * 100").is_ok());
+    for code in ["['x' * 2000] * 2000", "x = [0]\nfor _ in range(80):\n    x = [x, x]\nx"] {
+        assert_eq!(run(code).unwrap_err().0, EvalFailure::TooLarge, "{code}");
+    }
+}
+
+#[test]
+fn clocks_and_sleeps_fail_instead_of_giving_wrong_values() {
+    for code in ["import datetime\ndatetime.datetime.now()", "import time\ntime.sleep(11)"] {
+        let (_, message) = run(code).unwrap_err();
+        assert!(message.contains("a subset of Python"), "{code}: {message}");
+    }
+}
+
+#[test]
 fn the_time_limit_cannot_be_caught() {
     let code = "while True:\n    try:\n        while True:\n            pass\n    except BaseException:\n        pass";
     let mut printed = PrintCollector::new(100, ignore);
