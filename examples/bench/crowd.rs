@@ -98,7 +98,6 @@ fn namespace(net: &Net, host: usize) -> String {
 }
 
 /// Starts all devices at once by unlocking the file `gate`, and prints how soon the cluster works.
-#[expect(clippy::disallowed_methods, reason = "no phone runs the benchmarks")]
 fn measure(net: &Net, devices: &mut [Device], gate: &Path, name: &str) -> BenchResult<()> {
     let count = devices.len();
     // Each node is spawned behind `flock`, and so waits until this exclusive lock is released.

@@ -6,9 +6,8 @@
 
 use crate::error::CliError;
 use crate::system::{id_of, path_bytes};
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_client::{LocalNode, ShortHash};
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -61,8 +60,8 @@ impl JobLock {
     /// Returns `false` if another run is in the way. On a disk without locks, none is.
     fn try_take(&self, access: JobAccess) -> bool {
         let locked = match access {
-            JobAccess::Exclusive => FileLock::try_lock(&self.0),
-            JobAccess::Shared => FileLock::try_lock_shared(&self.0),
+            JobAccess::Exclusive => self.0.try_lock(),
+            JobAccess::Shared => self.0.try_lock_shared(),
         };
         !matches!(locked, Err(TryLockError::WouldBlock))
     }

@@ -4,7 +4,6 @@ use crate::client::ApiClient;
 use crate::detach::node_too_old;
 use crate::error::CliError;
 use crate::sent::{jobs_dir, json};
-use rc_node_base::file_lock::FileLock;
 use rc_node_client::LocalNode;
 use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress, REPORTS_MAX};
 use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, DISMISS_FAILURES, REPORT_MAP_JOB};
@@ -30,7 +29,7 @@ const EARLY_LISTED_MAX: usize = 20;
 fn locked_file(node: &LocalNode, job: BatchId) -> std::io::Result<(File, PathBuf)> {
     let path = jobs_dir(node)?.join(format!("{job}.{LOCK_EXTENSION}"));
     let file = File::create(&path)?;
-    FileLock::lock(&file).map(|()| (file, path))
+    file.lock().map(|()| (file, path))
 }
 
 /// The state of a job in the cluster.

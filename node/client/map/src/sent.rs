@@ -11,7 +11,6 @@ use crate::system::{create_private, path_bytes};
 use crate::work::FileCommand;
 use rc_node_base::durable;
 use rc_node_base::file_details::BytePath;
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_client::LocalNode;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::SentFile;
@@ -21,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -135,7 +134,7 @@ impl JobFile {
                 lines = [json(&self.header), b"\n".to_vec()].concat();
                 let file = jobs_dir(&self.node).and_then(|_| create_private(&self.path)).map_err(&unwritten)?;
                 // `attach` leaves the job alone while this process has it.
-                drop(FileLock::try_lock(&file));
+                drop(file.try_lock());
                 none.insert(file)
             }
         };
@@ -197,7 +196,7 @@ impl StoredJob {
     /// Returns `None` if another process holds the lock.
     fn lock_and_read_header(id: BatchId, path: &Path) -> io::Result<Option<Self>> {
         let file = File::open(path)?;
-        if matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
+        if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
             return Ok(None);
         }
 

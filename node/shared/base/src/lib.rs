@@ -12,7 +12,6 @@ pub mod disks;
 pub mod durable;
 pub mod extended_attributes;
 pub mod file_details;
-pub mod file_lock;
 pub mod file_system;
 pub mod names;
 pub mod outgoing;

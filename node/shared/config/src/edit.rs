@@ -9,7 +9,6 @@ pub use key::SettingKey;
 use super::file::{self, FileError};
 use super::layer::SettingsLayer;
 use rc_node_base::durable::{self, Survives};
-use rc_node_base::file_lock::FileLock;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -133,7 +132,7 @@ impl ConfigFile {
         let io = |source| FileError::Io { path: path.to_owned(), source };
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(io)?;
         let lock = path.parent().filter(|_| to_change).and_then(|dir| {
-            fs::create_dir_all(dir).and_then(|()| File::open(dir)).ok().filter(|dir| FileLock::lock(dir).is_ok())
+            fs::create_dir_all(dir).and_then(|()| File::open(dir)).ok().filter(|dir| dir.lock().is_ok())
         });
         Ok(Self { text: ConfigText(file::read_text(&path, false)?), path, _lock: lock })
     }

@@ -13,9 +13,8 @@
 use crate::age::{AgeLedger, ClockSample};
 use crate::location::RunLocation;
 use crate::run::{StoredRun, UNDONE_MARK};
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_base::file_system::directory_builder;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -55,13 +54,9 @@ impl UndoStore {
             open().or_else(|_| directory_builder(0o700).recursive(true).create(&self.dir).and_then(|()| open()))?;
 
         let began = Instant::now();
-        while matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
+        while matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
             if began.elapsed() > LOCK_PATIENCE {
-                return if waits_on() {
-                    FileLock::lock(&file).map(|()| file)
-                } else {
-                    Err(io::ErrorKind::TimedOut.into())
-                };
+                return if waits_on() { file.lock().map(|()| file) } else { Err(io::ErrorKind::TimedOut.into()) };
             }
             std::thread::sleep(Duration::from_millis(2));
         }

@@ -60,7 +60,6 @@ pub fn build() -> Result<impl Fn() -> Command, String> {
     let room = target().map_err(|error| told("where the build goes", error))?.join("mutations");
     fs::create_dir_all(&room).map_err(|error| told("the room for the copy", error))?;
     let lock = File::create(room.join("lock")).map_err(|error| told("the lock of the copy", error))?;
-    #[expect(clippy::disallowed_methods, reason = "no phone runs the mutations")]
     lock.lock().map_err(|error| told("the lock of the copy", error))?;
     let files = woven(&sources().map_err(|error| told("the sources", error))?)?;
     let copy = room.join("sources");

@@ -28,7 +28,7 @@ fn is_locked(file: &File) -> bool {
 
 #[cfg(windows)]
 fn is_locked(file: &File) -> bool {
-    rc_node_base::file_lock::FileLock::try_lock(file).is_err()
+    file.try_lock().is_err()
 }
 
 /// Whether a result equals the database with its write-ahead log applied.

@@ -6,7 +6,6 @@
 use super::plan::EarlierDelivery;
 use crate::LocalNode;
 use rc_node_base::file_details::BytePath;
-use rc_node_base::file_lock::FileLock;
 use rc_node_model::api::ResultView;
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -52,7 +51,7 @@ impl JobReceipt {
 
         Self::prepare_directory(&path)?;
         let file = File::options().create(true).read(true).append(true).open(&path)?;
-        FileLock::lock(&file)?;
+        file.lock()?;
 
         let lines: HashSet<_> = io::read_to_string(&file)?.lines().map(str::to_owned).collect();
         Ok(Self { path, file, has_history: !lines.is_empty(), lines })

@@ -19,7 +19,6 @@ pub use version::version_by_git;
 
 use error::ListError;
 use rc_node_base::durable::{self, Survives};
-use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::text::{self, NotText, strip_os_error_code};
 use rc_node_model::command::software_request::{
@@ -140,7 +139,7 @@ fn store(data_dir: &Path, mut content: impl Read + Seek) -> io::Result<String> {
     if !is_stored {
         // Another command may store the same files at this moment.
         let lock = File::create(dir.join("lock"))?;
-        FileLock::lock(&lock)?;
+        lock.lock()?;
         content.rewind()?;
         durable::replace_with(&dir.join(&hash), &[], Survives::PowerCut, |mut file| {
             io::copy(&mut content, &mut file).map(drop)

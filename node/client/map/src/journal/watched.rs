@@ -2,10 +2,10 @@
 
 use super::{FileState, JournalEntry, JournalVerdict, MapJournal, MissingResults};
 use rc_node_base::durable::{self, PRIVATE, Survives};
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_client::ShortHash;
 use rc_node_client::describe::MapError;
 use std::collections::BTreeMap;
+use std::fs::TryLockError;
 use std::path::{Path, PathBuf};
 
 fn is_in_subdirectory(file: &Path) -> bool {
@@ -38,7 +38,7 @@ impl MapJournal {
             journal.write_first_entries(typed, dir, found(), continues.then_some(&older))?;
         }
 
-        if let Err(TryLockError::WouldBlock) = FileLock::try_lock(journal.writer()?) {
+        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
             let what = "this command watches this directory already".to_owned();
             return Err(MapError::Usage {
                 what,
@@ -50,10 +50,10 @@ impl MapJournal {
         if !is_first {
             // On Windows, a lock also keeps this process from reading.
             #[cfg(windows)]
-            FileLock::unlock(journal.writer()?).map_err(journal.unwritten())?;
+            journal.writer()?.unlock().map_err(journal.unwritten())?;
             journal.load(MissingResults::Ignore)?;
             #[cfg(windows)]
-            FileLock::lock(journal.writer()?).map_err(journal.unwritten())?;
+            journal.writer()?.lock().map_err(journal.unwritten())?;
         }
         Ok(journal)
     }

@@ -1,6 +1,5 @@
 //! Chooses the directory of the environments: in the data directory, unless commands cannot use software there.
 
-use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::{directory_builder, set_mode};
 use std::fs::{self, File};
 use std::io;
@@ -105,6 +104,6 @@ pub(super) fn make_own(path: &Path, has_other_user: bool) -> io::Result<File> {
     }
     let open = File::open(path)?;
     // Some file systems have no locks.
-    let _ = FileLock::try_lock_shared(&open);
+    let _ = open.try_lock_shared();
     Ok(open)
 }

@@ -10,9 +10,8 @@
 //! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
 //! | `LANE/lists` | the lists of packages that micromamba, uv and apt have downloaded |
 
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_base::file_system::directory_builder;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -55,7 +54,7 @@ impl CacheLane {
         let lock =
             File::options().read(true).append(true).create(true).open(&path).map_err(SoftwareError::at(&path))?;
         loop {
-            match FileLock::try_lock(&lock) {
+            match lock.try_lock() {
                 Ok(()) => break,
                 Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_POLL_INTERVAL).await,
                 Err(TryLockError::Error(error)) => return Err(SoftwareError::at(&path)(error)),

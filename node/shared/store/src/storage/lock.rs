@@ -1,6 +1,6 @@
 //! Allows one process per data directory, with an advisory lock that the system releases when the process ends.
 
-use rc_node_base::file_lock::{FileLock, TryLockError};
+use std::fs::TryLockError;
 use std::{
     fs::{self, File, OpenOptions},
     io::Write,
@@ -21,7 +21,7 @@ impl DirectoryLock {
         let io = |source| StorageOpenError::Io { what: "lock", path: path.clone(), source };
         let mut file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path).map_err(io)?;
-        match FileLock::try_lock(&file) {
+        match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 // The pid only makes the error message clearer; on some systems a locked file cannot be read.
@@ -45,6 +45,6 @@ impl DirectoryLock {
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Closing the file is not enough: a child between fork and exec shares the descriptor and would keep the lock.
-        let _ = FileLock::unlock(&self.file);
+        let _ = self.file.unlock();
     }
 }

@@ -5,7 +5,6 @@ use crate::handle::NodeHandle;
 use crate::jobs::JobOperations;
 use crate::jobs::batch::state::BatchState;
 use crate::operations::ClusterOperations;
-use rc_node_base::file_lock::FileLock;
 use rc_node_model::map_job::{JOBS_DIR, LOCK_EXTENSION, MapProgress};
 use rc_scheduler::BatchId;
 use std::fs::{self, File};
@@ -37,7 +36,7 @@ pub(super) async fn watch_map_process(cluster: ClusterOperations<NodeHandle>, jo
     let Ok(file) = File::options().write(true).open(&path) else { return };
     let (tell, unlocked) = tokio::sync::oneshot::channel();
     // The runtime would wait for one of its own threads when it stops.
-    let waiting = std::thread::Builder::new().spawn(move || tell.send(FileLock::lock(&file).is_ok()));
+    let waiting = std::thread::Builder::new().spawn(move || tell.send(file.lock().is_ok()));
 
     if waiting.is_ok() && unlocked.await == Ok(true) && path.exists() {
         report_last_counts(&cluster, job, &path).await;

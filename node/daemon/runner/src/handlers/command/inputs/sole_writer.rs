@@ -9,7 +9,6 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use rc_node_base::file_lock::FileLock;
 use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
 
 /// Has the path of the locked file.
@@ -27,7 +26,7 @@ pub(crate) fn take_over(path: &Path) -> io::Result<File> {
         let kind = ProcessRefreshKind::nothing().with_environ(UpdateKind::Always);
         system.refresh_processes_specifics(ProcessesToUpdate::All, true, kind);
         let killed = system.processes().values().filter(|it| it.environ().contains(&mark) && it.kill()).count();
-        if killed == 0 && FileLock::try_lock(&lock).is_ok() {
+        if killed == 0 && lock.try_lock().is_ok() {
             return Ok(lock);
         }
         std::thread::sleep(PAUSE);
