@@ -71,7 +71,6 @@ install_tools() {
         # Lints, and the peers of the benchmarks.
         shellcheck haproxy '/usr/lib/python3/dist-packages/libtorrent*:python3-libtorrent'
     )
-    command -v npx >/dev/null || needs+=(npx:npm)
     from_debian "${needs[@]}"
     install_avahi
     # Only the machine's owner knows where micromamba comes from. Its installer puts it into this directory.
