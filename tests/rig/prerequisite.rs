@@ -55,7 +55,7 @@ impl Prerequisite<'_> {
 /// machine that has everything.
 #[track_caller]
 pub fn require(prerequisite: Prerequisite<'_>) {
-    let is_test = env::current_exe().is_ok_and(|program| program.with_file_name("").ends_with("deps"));
+    let is_test = crate::program::profile_dir_of_test().is_some();
     let is_asked_for = env::args().any(|flag| flag == "--ignored" || flag == "--include-ignored");
     assert!(is_asked_for || !is_test, "a test that needs {prerequisite:?} must be ignored, with that reason");
 

@@ -12,14 +12,20 @@ pub fn tested_program() -> PathBuf {
         return named.into();
     }
 
-    let mut dir = env::current_exe().expect("a program has a path");
-    dir.pop();
-    if dir.ends_with("deps") {
-        dir.pop();
-        static BUILD: Once = Once::new();
-        BUILD.call_once(|| build_into(&dir));
-    }
+    let Some(dir) = profile_dir_of_test() else {
+        return env::current_exe().expect("a program has a path").with_file_name("rc-node");
+    };
+    static BUILD: Once = Once::new();
+    BUILD.call_once(|| build_into(&dir));
     dir.join("rc-node")
+}
+
+/// `TARGET/PROFILE` if this program is a test, which cargo puts into `TARGET/PROFILE/build/PACKAGE/HASH/out`.
+pub(crate) fn profile_dir_of_test() -> Option<PathBuf> {
+    let program = env::current_exe().ok()?;
+    let out = program.parent().filter(|dir| dir.ends_with("out"))?;
+    let build = out.ancestors().nth(3).filter(|dir| dir.ends_with("build"))?;
+    build.parent().map(Path::to_owned)
 }
 
 /// Builds `TARGET/PROFILE/rc-node`. Cargo cannot make a test depend on the program of another package, and would leave
