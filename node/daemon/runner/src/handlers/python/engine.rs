@@ -29,23 +29,8 @@ const SUBSET_NOTE: &str =
     "\n(python_eval runs a subset of Python; a `command` task can run a whole one where it is installed)";
 
 /// Built-in functions of CPython that this interpreter lacks.
-const MISSING_BUILTINS: [&str; 12] = [
-    "__import__",
-    "breakpoint",
-    "callable",
-    "compile",
-    "complex",
-    "eval",
-    "exec",
-    "globals",
-    "input",
-    "locals",
-    "super",
-    "memoryview",
-];
-
-/// This method gives wrong results for some letters, so any expression that contains its name is rejected.
-const MISFOLDED: &str = "casefold";
+const MISSING_BUILTINS: [&str; 8] =
+    ["__import__", "breakpoint", "callable", "compile", "globals", "input", "super", "memoryview"];
 
 /// The escape of half a character, which the parser replaces by U+FFFD without a word.
 fn half_a_character(code: &str) -> Option<&str> {
@@ -146,10 +131,6 @@ pub(super) fn evaluate(
     limits: EvalLimits,
     printed: &mut PrintCollector,
 ) -> Result<EvalValue, (EvalFailure, String)> {
-    if expression.contains(MISFOLDED) {
-        let text = format!("AttributeError: `{MISFOLDED}` is not supported; use `lower`");
-        return Err((EvalFailure::Raised, format!("{text}{SUBSET_NOTE}")));
-    }
     if let Some(half) = half_a_character(expression) {
         let text = format!("UnicodeError: `{half}` is half a character, which is not supported; write the whole one");
         return Err((EvalFailure::Raised, format!("{text}{SUBSET_NOTE}")));

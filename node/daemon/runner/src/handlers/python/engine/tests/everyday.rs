@@ -143,27 +143,15 @@ const SNIPPETS: [(&str, &str, &str); 64] = [
 
 /// Snippets that this interpreter does not support, with a part of the error. Remove an entry here when an update of
 /// the interpreter adds support.
-const REFUSED: [(&str, &str); 20] = [
-    ("str: folding", "`casefold` is not supported"),
-    ("percent format", "unsupported operand type(s) for %"),
-    ("math: roots", "no attribute 'hypot'"),
-    ("math: products", "no attribute 'prod'"),
-    ("dict merge", "unsupported operand type(s) for |"),
+const REFUSED: [(&str, &str); 8] = [
     ("bytes", "cannot convert 'list' object to bytes"),
     ("generator function", "yield expressions"),
     ("inheritance", "class inheritance"),
-    ("match", "match statements"),
     ("statistics", "No module named 'statistics'"),
-    ("itertools", "no attribute 'combinations'"),
-    ("hashlib", "No module named 'hashlib'"),
-    ("random", "No module named 'random'"),
-    ("decimal", "No module named 'decimal'"),
     ("fractions", "No module named 'fractions'"),
     ("string", "No module named 'string'"),
-    ("complex", "complex constants"),
     ("isinstance and callable", "name 'callable' is not defined"),
     ("bit operations", "no attribute 'bit_length'"),
-    ("eval", "name 'eval' is not defined"),
 ];
 
 #[test]
