@@ -43,7 +43,7 @@ impl AwakeRequest {
 pub fn has_lid() -> bool {
     let mut capabilities = SYSTEM_POWER_CAPABILITIES::default();
     // SAFETY: the call fills in a value of the type that it expects.
-    unsafe { GetPwrCapabilities(&raw mut capabilities) && capabilities.LidPresent }
+    unsafe { GetPwrCapabilities(&raw mut capabilities) != 0 && capabilities.LidPresent != 0 }
 }
 
 /// `ACLineStatus`, `BatteryFlag` and `BatteryLifePercent`.
