@@ -15,6 +15,9 @@ SINCE_0_2 = {
 OLD_MENU = {
     "test_the_manual_and_the_routes": "it expects other headings in the menu of the manual",
 }
+OLD_ESTIMATE = {
+    "test_a_job_with_a_lost_device": "it expects a time left that one short command has given for long ones",
+}
 SINCE_0_3 = {
     **SINCE_0_2,
     **OLD_MENU,
@@ -62,10 +65,12 @@ LEFT_OUT: dict[str, dict[str, str]] = {
     },
     "fa048e7d": {
         **OLD_MENU,
+        **OLD_ESTIMATE,
         "test_a_restart_repeats_no_request": "it expects that a call is refused for a mere `import ctypes`",
         "test_wheel": "it builds the release",
     },
     "3e9177f3": {
+        **OLD_ESTIMATE,
         "test_wheel": "it builds the release",
     },
 }
