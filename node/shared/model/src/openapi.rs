@@ -4,7 +4,7 @@
 mod portable;
 
 use crate::endpoint::RouteClass;
-use crate::problem::{ApiProblem, ErrorCode};
+use crate::problem::{ApiProblem, ErrorCode, LATER_CODES};
 use crate::routes::{self, UnreportedTask};
 use portable::{hide_unknown_media, media, name_cycles, plain};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
@@ -277,20 +277,8 @@ fn document() -> Value {
 
     let problem = answers.subschema_for::<ApiProblem>().to_value();
     let mut schemas = answers.take_definitions(true);
-    let codes = ErrorCode::ALL.iter().map(|code| code.word());
-    let codes =
-        codes.chain([crate::problem::TARGET_NOT_FOUND, crate::problem::MAY_NOT_NOTIFY, crate::problem::RESULT_PRIVATE]);
-    schemas["Problem"]["properties"]["code"]["enum"] = codes
-        .chain([
-            crate::problem::SECRET_NOT_FOUND,
-            crate::problem::SERVICE_NOT_FOUND,
-            crate::problem::SOFTWARE_NOT_FOUND,
-            crate::problem::SOFTWARE_UNAVAILABLE,
-            crate::problem::VOLUME_NOT_FOUND,
-            crate::problem::VOLUME_REFUSED,
-            crate::problem::WORK_DIR_NOT_FOUND,
-        ])
-        .collect();
+    let codes = ErrorCode::ALL.iter().map(|code| code.word()).chain(LATER_CODES.iter().copied());
+    schemas["Problem"]["properties"]["code"]["enum"] = codes.collect();
     for (name, mut schema) in requests.take_definitions(true) {
         accept_null(&mut schema);
         assert!(schemas.insert(name.clone(), schema).is_none(), "a request and an answer are both named {name}");

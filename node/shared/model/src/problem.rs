@@ -110,30 +110,42 @@ codes! {
     Timeout "timeout" GATEWAY_TIMEOUT "the node did not answer in time",
 }
 
-/// The code for software that the cluster does not know. Programs match on [`ErrorCode`], so it gains no variants.
-pub const SOFTWARE_NOT_FOUND: &str = "software_not_found";
-/// The code for a secret that the cluster does not have.
-pub const SECRET_NOT_FOUND: &str = "secret_not_found";
-/// The code for software whose versions no device can choose now.
-pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
-/// The code for a name that no target of notifications has.
-pub const TARGET_NOT_FOUND: &str = "target_not_found";
-/// The code for a name that no template has.
-pub const TEMPLATE_NOT_FOUND: &str = "template_not_found";
-/// The code for a request that a browser which may only run templates has no right to.
-pub const TEMPLATES_ONLY: &str = "templates_only";
-/// The code for a device that has no part in the cluster's notifications.
-pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
-/// The code for a result that a guest may not read.
-pub const RESULT_PRIVATE: &str = "result_private";
-/// The code for a work directory, or a path in it, that is not kept.
-pub const WORK_DIR_NOT_FOUND: &str = "workdir_not_found";
-/// The code for a name that no service has.
-pub const SERVICE_NOT_FOUND: &str = "service_not_found";
-/// The code for a name that no volume has.
-pub const VOLUME_NOT_FOUND: &str = "volume_not_found";
-/// The code for a volume that cannot be moved, copied or removed now.
-pub const VOLUME_REFUSED: &str = "volume_refused";
+/// Defines the codes that came later. Programs match on [`ErrorCode`], so it gains no variants.
+macro_rules! later_codes {
+    ($($(#[$meta:meta])* $name:ident $word:literal,)+) => {
+        $($(#[$meta])* pub const $name: &str = $word;)+
+
+        #[cfg(test)]
+        pub(crate) const LATER_CODES: &[&str] = &[$($word),+];
+    };
+}
+
+later_codes! {
+    /// The code for software that the cluster does not know.
+    SOFTWARE_NOT_FOUND "software_not_found",
+    /// The code for a secret that the cluster does not have.
+    SECRET_NOT_FOUND "secret_not_found",
+    /// The code for software whose versions no device can choose now.
+    SOFTWARE_UNAVAILABLE "software_unavailable",
+    /// The code for a name that no target of notifications has.
+    TARGET_NOT_FOUND "target_not_found",
+    /// The code for a name that no template has.
+    TEMPLATE_NOT_FOUND "template_not_found",
+    /// The code for a request that a browser which may only run templates has no right to.
+    TEMPLATES_ONLY "templates_only",
+    /// The code for a device that has no part in the cluster's notifications.
+    MAY_NOT_NOTIFY "may_not_notify",
+    /// The code for a result that a guest may not read.
+    RESULT_PRIVATE "result_private",
+    /// The code for a work directory, or a path in it, that is not kept.
+    WORK_DIR_NOT_FOUND "workdir_not_found",
+    /// The code for a name that no service has.
+    SERVICE_NOT_FOUND "service_not_found",
+    /// The code for a name that no volume has.
+    VOLUME_NOT_FOUND "volume_not_found",
+    /// The code for a volume that cannot be moved, copied or removed now.
+    VOLUME_REFUSED "volume_refused",
+}
 
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
