@@ -71,6 +71,7 @@ LEFT_OUT: dict[str, dict[str, str]] = {
     },
     "3e9177f3": {
         **OLD_ESTIMATE,
+        "test_wait_shows_the_download": "it gives a private function a string in place of a task's status",
         "test_wheel": "it builds the release",
     },
 }

@@ -54,11 +54,12 @@ class DownloadProgress(unittest.TestCase):
         step = {"text": "downloading", "bytes_done": 1 << 20, "bytes_total": 9 << 20}
         api.get.return_value = {"activities": [{"device": "nas", "id": "a", "failed": False, **step}]}
         preparing = mock.Mock(ended=False, raw={"cause": {"code": "preparing_software", "device": "nas"}})
-        api._wire.wait.side_effect = [preparing, mock.Mock(ended=False, raw={}), "the end"]
+        end = mock.Mock(ended=True)
+        api._wire.wait.side_effect = [preparing, mock.Mock(ended=False, raw={}), end]
 
         terminal = {"sys": mock.Mock(stderr=screen), "_terminal_columns": lambda: 80}
         with mock.patch.multiple(_progress, _LOOK_SECONDS=0, **terminal):
-            self.assertEqual(asyncio.run(_progress.wait_with_progress(api, "film", None)), "the end")
+            self.assertIs(asyncio.run(_progress.wait_with_progress(api, "film", None)), end)
         self.assertIn("downloading 1.0 MiB of 9.0 MiB", screen.getvalue())
 
 
