@@ -2,6 +2,7 @@
 //! lacks it.
 
 use crate::trio::{PATIENCE, Trio};
+use rc_rig::device::CliOutput;
 use rc_rig::executable;
 use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
@@ -134,40 +135,81 @@ fn a_missing_program_is_noticed_when_it_is_started() {
     }
 }
 
+/// The ways to run the line in the file `line` on `a.in`, with a second run and without one.
+const CLIENTS: [&str; 4] = [
+    "map \"$(cat line)\" a.in",
+    "map --allow-network \"$(cat line)\" a.in",
+    "exec --here -- sh -c \"$(sed 's/{}/a.in/g; s/{[.]}/a/g' line)\"",
+    "exec --here --only-device barn -- sh -c \"$(sed 's/{}/a.in/g; s/{[.]}/a/g' line)\"",
+];
+
+/// Runs a line from a shell that has `fancy`, and prints its result `a.out`.
+fn run_without_fancy(place: &Workplace, programs: &tempfile::TempDir, client: &str, line: &str) -> CliOutput {
+    place.ok(&format!("rm -f a.out; echo 1 > a.in; cat > line <<'END'\n{line}\nEND"));
+    place.run(&format!("PATH=$PATH:{}/mine rc-node {client} && cat a.out", programs.path().display()))
+}
+
 #[test]
-#[ignore = "needs sandbox level 2 and awk"]
-fn an_empty_result_names_the_program_that_no_device_has() {
+#[ignore = "needs sandbox level 2, awk and make"]
+fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_has() {
     let (trio, programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);
-    let mine = format!("{}/mine", programs.path().display());
-    let map = |line: &str| {
-        place.ok(&format!("rm -f a.out; echo 1 > a.in; cat > line <<'END'\n{line}\nEND"));
-        place.run(&format!("PATH=$PATH:{mine} rc-node map \"$(cat line)\" a.in && cat a.out"))
+    let assert_fails = |client: &str, line: &str| {
+        let said = run_without_fancy(&place, &programs, client, line);
+        assert!(said.code != 0 && said.err.contains("cannot find `fancy`"), "{client}\n{line}\n{said:?}");
     };
 
+    for client in CLIENTS {
+        for line in [
+            "env fancy {} | sort > {.}.out",
+            "timeout 9 fancy {} 2>/dev/null | tee {.}.out",
+            "echo begun; sleep 1; nice fancy {} > {.}.out; true",
+        ] {
+            assert_fails(client, line);
+        }
+    }
+
+    // No reader of the line finds the program in these.
+    place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@env fancy | sort > a.out\n' > Makefile");
+    assert_fails(CLIENTS[2], "make -s");
+    for line in [r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#, "f=fan; env ${f}cy {} | sort > {.}.out"] {
+        assert_fails(CLIENTS[0], line);
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_that_does_without_a_missing_program_succeeds() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+
+    for client in CLIENTS {
+        for line in [
+            "cp {} {.}.out; env fancy; true",
+            "env fancy {} | grep . > {.}.out || cp {} {.}.out",
+            "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
+            "env nowhere | cat {} - > {.}.out",
+        ] {
+            let said = run_without_fancy(&place, &programs, client, line);
+            let outcome = (said.code, &*said.out, said.err.contains("are empty"));
+            assert_eq!(outcome, (0, "1\n", false), "{client}\n{line}\n{said:?}");
+        }
+    }
+
+    // An empty file may be the right result. No stub sees what becomes of the output of an absolute path.
     for line in [
-        "env fancy {} | sort > {.}.out",
-        "timeout 9 fancy {} | cat > {.}.out",
-        r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
+        "env fancy {}; touch {.}.out",
+        "env fancy {} >/dev/null; touch {.}.out",
+        "version=$(env fancy {}); touch {.}.out",
+        "f=fan; env ${f}cy {}; touch {.}.out",
         "p=/usr/bin/fancy; $p {} | sort > {.}.out",
         "env /opt/none/fancy {} | sort > {.}.out",
     ] {
-        let said = map(line);
-        assert!(
-            said.code == 0 && said.err.matches("files are empty, and it has not found `").count() == 1,
-            "{line}\n{said:?}"
-        );
-    }
-
-    // These lines do without the program.
-    for line in [
-        "cp {} {.}.out; env fancy; true",
-        "env fancy {} | grep . > {.}.out || cp {} {.}.out",
-        "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
-        "env nowhere | cat {} - > {.}.out",
-    ] {
-        let said = map(line);
-        assert_eq!((said.code, &*said.out, said.err.contains("are empty")), (0, "1\n", false), "{line}\n{said:?}");
+        for client in &CLIENTS[..3] {
+            let said = run_without_fancy(&place, &programs, client, line);
+            let warnings = said.err.matches("files are empty, and it has not found `").count();
+            assert_eq!((said.code, warnings), (0, 1), "{client}\n{line}\n{said:?}");
+        }
     }
 }
 

@@ -205,6 +205,9 @@ pub const VOLUME_SUFFIX: &str = ".rc-node-volume";
 /// The same for the placeholders of missing programs. A path in `/tmp` would cost the program its usual `/tmp`.
 #[doc(hidden)]
 pub const PLACEHOLDERS_SUFFIX: &str = ".rc-node-placeholders";
+/// The same for the witnesses of missing programs.
+#[doc(hidden)]
+pub const WITNESSES_SUFFIX: &str = ".rc-node-witnesses";
 
 /// The path under which a program with its own file system sees a granted path.
 #[cfg(unix)]
@@ -225,6 +228,9 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
         [name, ..] if name.as_encoded_bytes().ends_with(VOLUME_SUFFIX.as_bytes()) => PathBuf::from("/rc-node-volume"),
         [name, ..] if name.as_encoded_bytes().ends_with(PLACEHOLDERS_SUFFIX.as_bytes()) => {
             PathBuf::from("/rc-node-placeholders")
+        }
+        [name, ..] if name.as_encoded_bytes().ends_with(WITNESSES_SUFFIX.as_bytes()) => {
+            PathBuf::from("/rc-node-witnesses")
         }
         _ => path.to_owned(),
     }

@@ -129,6 +129,7 @@ pub struct CommandHandler {
     path: OsString,
     programs: Arc<crate::programs::ProgramSurvey>,
     placeholders: Arc<diagnosis::placeholders::PlaceholderStore>,
+    witnesses: Arc<diagnosis::unstarted::WitnessStore>,
     #[cfg(unix)]
     additions: Arc<inputs::added_software::AdditionLessons>,
     #[cfg(unix)]
@@ -183,6 +184,7 @@ impl CommandHandler {
             path,
             programs: Arc::default(),
             placeholders: Arc::default(),
+            witnesses: Arc::default(),
             #[cfg(unix)]
             additions: Arc::default(),
             #[cfg(unix)]
@@ -438,6 +440,10 @@ impl CommandHandler {
             inputs.placeholders =
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
+
+            let witnesses = Box::pin(self.witnesses(ctx, &payload, &inputs, |name| environment.has(name)));
+            inputs.witnesses =
+                ctx.cancel_token().run_until_cancelled(witnesses).await.ok_or_else(TaskError::stopped)?;
         } else if environment.system().is_some() {
             inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }

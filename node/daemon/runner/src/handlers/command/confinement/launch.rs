@@ -145,6 +145,7 @@ impl CommandHandler {
             program.args.splice(..0, rest.iter().cloned().chain([own]));
         }
         inputs.placeholders.iter().for_each(|it| it.add_to(&mut program, &mut hold, &self.shelter, &seen));
+        inputs.witnesses.iter().for_each(|it| it.add_to(&mut program, &mut hold, &self.shelter, &seen));
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);

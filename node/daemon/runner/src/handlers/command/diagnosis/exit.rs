@@ -112,8 +112,7 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
             return failure(cause, exited());
         };
-        let message =
-            format!("the shell cannot find `{program}` ({})", missing::hint(&program, software, facts.software_remark));
+        let message = missing::not_found(&program, software, facts.software_remark);
         return Some(ExitDiagnosis { missing: Some(MissingSoftware::Program(program)), ..failure(cause, message)? });
     }
     // Android also kills programs that need little memory, when an app has too many.

@@ -54,6 +54,11 @@ pub(crate) fn hint(program: &str, software: &SoftwareRequest, remark: &str) -> S
     }
 }
 
+/// The error of a command that has not found a program.
+pub(crate) fn not_found(program: &str, software: &SoftwareRequest, remark: &str) -> String {
+    format!("the shell cannot find `{program}` ({})", hint(program, software, remark))
+}
+
 /// The error of a command that goes on to a device with its program.
 pub(crate) fn elsewhere(program: &str) -> String {
     let advice = format!("to use all devices, name its package, or add --with local:{program} if your shell has it");

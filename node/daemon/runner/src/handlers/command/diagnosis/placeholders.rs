@@ -1,9 +1,9 @@
 //! Notices that a command starts a program which this device lacks. `tool a 2>/dev/null | wc -l` succeeds without `tool`,
 //! but with a wrong result.
 //!
-//! The command's `PATH` ends with a directory that has a link for each missing program of the user's shell. All links lead
-//! to one script, which notes its name and fails as a shell would. Such an attempt never counts: the command runs again
-//! on a device with the program, or else here without that placeholder.
+//! The command's `PATH` ends with a [stub](super::stubs) for each missing program of the user's shell. An attempt that starts
+//! such a *placeholder* never counts: the command runs again on a device with the program, or else here without that
+//! placeholder.
 //!
 //! Output that the user has cannot be taken back. No output leaves after the start of a placeholder, so the client can
 //! continue it with the next run's. That is only worth it for a program that the next run will have. So a single command
@@ -12,8 +12,7 @@
 //! optional programs.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::ffi::OsString;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -26,34 +25,21 @@ use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command::stop_notice;
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::directory::OpenDirectory;
-use rc_node_sandbox::{AccessPolicy, PLACEHOLDERS_SUFFIX, ProgramSpec, Sandbox};
+use rc_node_sandbox::{AccessPolicy, ProgramSpec, Sandbox};
 use rc_scheduler::RerunCause;
 use tokio_util::sync::CancellationToken;
 
+use super::stubs::{self, StubDir, StubDirs, StubKind};
 use super::unequipped;
 use crate::handlers::command::confinement::home::TaskDirs;
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 use crate::handlers::command::{CommandHandler, system};
 use crate::programs::{ProgramList, ProgramSurvey};
 
-/// The file in the command's temporary directory that gets the names. The script finds it as the last entry of the `PATH`,
-/// because commands change `TMPDIR`.
-const NOTE: &str = ".rc-node-missing";
-const NOTE_BYTES_MAX: u64 = 1 << 20;
-const SCRIPT: &str = r#"IFS=:; set -f
-for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
-echo "sh: ${0##*/}: not found" >&2; exit 127
-"#;
-const SCRIPT_FILE: &str = ".placeholder";
 /// The link to the placeholders, beside the directories of a single command.
 const LINK: &str = "programs";
 /// Delays the first output of such a command, so that a run which stops right after a heading prints nothing.
 const OUTPUT_DELAY: Duration = Duration::from_millis(300);
-/// Most directories that are kept for later commands.
-const DIRS_MAX: usize = 4;
-/// Most subsets in one of those directories.
-const SUBSETS_MAX: usize = 16;
 /// Most pairs of a job and a program that are remembered.
 const LESSONS_MAX: usize = 256;
 /// How long a command may go on in vain after it has started a placeholder.
@@ -62,7 +48,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The placeholders of one command.
 #[derive(Clone)]
 pub(crate) struct CommandPlaceholders {
-    dir: Arc<PlaceholderDir>,
+    dir: Arc<StubDir>,
     top: PathBuf,
     tmp: PathBuf,
     ctx: TaskContext,
@@ -86,20 +72,10 @@ pub(crate) struct CommandPlaceholders {
     end_delay: CancellationToken,
 }
 
-/// A directory of placeholders. Dropping it removes it.
-#[derive(Debug)]
-struct PlaceholderDir {
-    dir: tempfile::TempDir,
-    names: BTreeSet<String>,
-    /// The names in its subdirectories, which are numbered from 0.
-    subsets: Mutex<Vec<BTreeSet<String>>>,
-}
-
 /// The directories of this device, and the programs that commands have missed here.
 #[derive(Default)]
 pub(crate) struct PlaceholderStore {
-    /// Each with the versions of its lists and the names that it leaves out; the latest last.
-    dirs: tokio::sync::Mutex<VecDeque<(String, Option<Arc<PlaceholderDir>>)>>,
+    dirs: StubDirs,
     missed: Mutex<VecDeque<(u64, String)>>,
 }
 
@@ -116,67 +92,6 @@ impl PlaceholderStore {
     pub(crate) fn missed_by(&self, job: u64) -> BTreeSet<String> {
         locked(&self.missed).iter().filter(|(of, _)| *of == job).map(|(_, name)| name.clone()).collect()
     }
-
-    /// The directory with this key, which is created from `names` unless it is kept. `None` if there are no names.
-    async fn dir(
-        &self,
-        key: String,
-        (root, shell): (PathBuf, PathBuf),
-        names: impl FnOnce() -> BTreeSet<String>,
-    ) -> Option<Arc<PlaceholderDir>> {
-        let mut dirs = self.dirs.lock().await;
-        if let Some((_, dir)) = dirs.iter().find(|(known, _)| *known == key) {
-            return dir.clone();
-        }
-
-        let names = names();
-        let create = move || (!names.is_empty()).then(|| PlaceholderDir::create(&root, &shell, names)).transpose();
-        // On a full disk, the command runs without them.
-        let dir = tokio::task::spawn_blocking(create).await.ok()?.ok()?.map(Arc::new);
-        dirs.push_front((key, dir.clone()));
-        dirs.truncate(DIRS_MAX);
-        dir
-    }
-}
-
-impl PlaceholderDir {
-    /// Blocks.
-    fn create(root: &Path, shell: &Path, names: BTreeSet<String>) -> io::Result<Self> {
-        let dir = tempfile::Builder::new().prefix("programs-").suffix(PLACEHOLDERS_SUFFIX).tempdir_in(root)?;
-        let script = dir.path().join(SCRIPT_FILE);
-        std::fs::write(&script, format!("#!{}\n{SCRIPT}", shell.display()))?;
-        [dir.path(), &script].into_iter().try_for_each(|path| system::set_mode(path, 0o755))?;
-        // A disk that forbids programs would turn "not found" into "Permission denied".
-        #[cfg(unix)]
-        rustix::fs::access(&script, rustix::fs::Access::EXEC_OK)?;
-
-        names.iter().try_for_each(|name| system::symlink(SCRIPT_FILE.as_bytes(), &dir.path().join(name)))?;
-        Ok(Self { dir, names, subsets: Mutex::default() })
-    }
-
-    /// The relative path of a directory with only these placeholders. Blocks.
-    fn subset(&self, names: &BTreeSet<String>) -> io::Result<PathBuf> {
-        if *names == self.names {
-            return Ok(PathBuf::new());
-        }
-
-        let mut subsets = locked(&self.subsets);
-        let number = subsets.iter().position(|known| known == names).unwrap_or(subsets.len());
-        let relative = PathBuf::from(format!(".{number}"));
-        if number == SUBSETS_MAX {
-            return Err(io::ErrorKind::QuotaExceeded.into());
-        }
-
-        if number == subsets.len() {
-            let dir = self.dir.path().join(&relative);
-            std::fs::create_dir(&dir)?;
-            system::set_mode(&dir, 0o755)?;
-            let script = format!("../{SCRIPT_FILE}");
-            names.iter().try_for_each(|name| system::symlink(script.as_bytes(), &dir.join(name)))?;
-            subsets.push(names.clone());
-        }
-        Ok(relative)
-    }
 }
 
 impl std::fmt::Debug for CommandPlaceholders {
@@ -186,7 +101,7 @@ impl std::fmt::Debug for CommandPlaceholders {
 }
 
 impl CommandPlaceholders {
-    fn new(dir: Arc<PlaceholderDir>, ctx: &TaskContext, needs: &ShellNeeds, dirs: &TaskDirs) -> Self {
+    fn new(dir: Arc<StubDir>, ctx: &TaskContext, needs: &ShellNeeds, dirs: &TaskDirs) -> Self {
         let optional = BTreeSet::from_iter(needs.optional().map(str::to_owned));
         let is_unchecked = needs.hides_errors && !ctx.settings().reruns.is_streamed;
         let named = needs.programs().chain(needs.probed.iter().map(String::as_str));
@@ -231,9 +146,7 @@ impl CommandPlaceholders {
         sandbox: &Sandbox,
         seen: &TaskDirs,
     ) {
-        let Some((_, path)) = program.env.iter_mut().rfind(|(name, _)| name == "PATH") else { return };
-        let dir = self.dir.dir.path();
-        let mut dir_seen = sandbox.read_seen(dir);
+        let mut dir_seen = sandbox.read_seen(self.dir.path());
         if self.ctx.settings().reruns.is_single {
             // On a full disk, the command runs without placeholders.
             let _ = self.set_link(&dir_seen);
@@ -241,10 +154,7 @@ impl CommandPlaceholders {
             dir_seen = seen.top.join(LINK);
         }
 
-        for entry in [dir_seen, seen.tmp.join(NOTE)] {
-            path.extend([OsString::from(":"), entry.into()]);
-        }
-        hold.read.push(dir.to_owned());
+        self.dir.add_to(program, hold, dir_seen, seen);
     }
 
     /// Makes or replaces the link, in a directory that is otherwise read-only.
@@ -339,13 +249,10 @@ impl CommandPlaceholders {
         stderr.lines().filter_map(missing_program::reported).find(|name| self.has(name))
     }
 
-    /// The first placeholder that ends the attempt. The command controls the file, so no link is followed.
+    /// The first placeholder that ends the attempt.
     pub(crate) fn started(&self) -> Option<&str> {
-        self.tmp.join(NOTE).symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
-        let note = OpenDirectory::open(&self.tmp).ok()?.file(NOTE.as_ref()).ok()?;
-        let text = io::read_to_string(note.take(NOTE_BYTES_MAX)).ok()?;
-        let name = text.lines().find(|name| !self.goes_on_without(name))?;
-        self.dir.names.get(name).map(String::as_str)
+        let name = stubs::started_placeholders(&self.tmp).into_iter().find(|name| !self.goes_on_without(name))?;
+        self.dir.names.get(&name).map(String::as_str)
     }
 
     fn goes_on_without(&self, name: &str) -> bool {
@@ -431,8 +338,7 @@ impl CommandHandler {
         key: String,
         names: impl FnOnce() -> BTreeSet<String>,
     ) -> Option<CommandPlaceholders> {
-        let places = (self.work_root.clone(), self.programs.places.get()?.shell()?);
-        let dir = self.placeholders.dir(key, places, names).await?;
+        let dir = self.placeholders.dirs.get(self.stub_recipe(StubKind::Placeholder)?, key, names).await?;
         Some(CommandPlaceholders::new(dir, ctx, &unequipped::named_in(command, inputs), &inputs.dirs))
     }
 }

@@ -46,6 +46,11 @@ pub(crate) fn named_in(command: &CheckedCommand, inputs: &WorkDirSnapshot) -> Sh
     read_with_scripts(command, inputs, |needs| needs.scripts.clone())
 }
 
+/// The names in a command and in the scripts that it certainly starts.
+pub(super) fn certain_needs(command: &CheckedCommand, inputs: &WorkDirSnapshot) -> ShellNeeds {
+    read_with_scripts(command, inputs, started_scripts)
+}
+
 fn started_scripts(needs: &ShellNeeds) -> BTreeSet<String> {
     needs.started().filter_map(|path| Some(path.rsplit_once('/')?.1.to_owned())).collect()
 }
@@ -157,7 +162,7 @@ impl CommandHandler {
 
         // Somebody may read the output of a detached command, which should then come from one device.
         let may_be_read = |name: &str| reruns.is_single && has_placeholder(name) && !environment.has(name);
-        let certain_needs = LazyLock::new(|| read_with_scripts(command, inputs, started_scripts));
+        let certain_needs = LazyLock::new(|| certain_needs(command, inputs));
         names.retain(|name| !is_covered(name) || may_be_read(name) && certain_needs.started().any(|it| it == *name));
         if names.iter().all(|name| self.programs.has(name)) {
             self.programs.note_use(JobPrograms {

@@ -135,6 +135,7 @@ pub(crate) struct WorkDirSnapshot {
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
+    pub(crate) witnesses: Option<crate::handlers::command::diagnosis::unstarted::CommandWitnesses>,
     /// Files that the command has not touched are no outputs.
     pub(crate) skips_unchanged: bool,
     pub(crate) borrowed: BorrowedInputs,
@@ -307,6 +308,7 @@ impl WorkDirSnapshot {
             copied_twins: super::twins::CopiedTwins::default(),
             stranded: Vec::new(),
             placeholders: None,
+            witnesses: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),
             bytes: 0,

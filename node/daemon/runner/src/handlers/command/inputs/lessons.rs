@@ -38,7 +38,7 @@ impl<Lesson: PartialEq> TaskLessons<Lesson> {
     }
 }
 
-pub(super) fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
+pub(crate) fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
     payload.terminal.is_none()
         && payload.checkpoint.is_none()
         && ctx.settings().reruns.permits_here(RerunCause::Fallback)
@@ -46,7 +46,7 @@ pub(super) fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool
 
 impl CommandHandler {
     /// The error with which an attempt ends so that its task runs again on this device.
-    pub(super) fn run_again_here(&self, ctx: &TaskContext, why: String) -> TaskError {
+    pub(crate) fn run_again_here(&self, ctx: &TaskContext, why: String) -> TaskError {
         if ctx.settings().reruns.is_single && !ctx.captured().0.bytes.is_empty() {
             ctx.output(OutputStream::Stderr, stop_notice::about_mounts().as_bytes());
         }

@@ -40,6 +40,11 @@ fn missed_after_output<'a>(
     stderr: &'a str,
 ) -> Option<&'a str> {
     let program = inputs.placeholders.as_ref()?.missed_by_shell(stderr)?;
+    // The command has not chosen such a program because of its placeholder.
+    if inputs.witnesses.as_ref().is_some_and(|witnesses| witnesses.has(program)) {
+        return None;
+    }
+
     let scripts = missing::reporting_scripts(inputs, stderr);
     let is_optional = missing_program::has_alternative(payload.argv.iter().chain([&scripts]), program);
     (!is_optional && stdout.len() <= LOG_BYTES_MAX).then_some(program)
@@ -66,6 +71,7 @@ impl CommandHandler {
             }
         };
         ended.whole.release_held(ctx).await;
+        self.witnesses.learn_from(ctx.settings().reruns.job, &inputs);
         if let Some(placeholders) = &inputs.placeholders
             && let Some(program) = placeholders.started()
         {
@@ -157,7 +163,7 @@ impl CommandHandler {
                 }
             }
             if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
-                self.warn_of_unstarted_program(ctx, &mut result).await;
+                self.check_empty_files(ctx, &payload, &inputs, &mut result).await?;
             }
             return Ok(result.to_value());
         };
