@@ -210,6 +210,21 @@ class Workers(WorkerCase):
             self.host.start()
             self.assertEqual(self.client.result(self.client.submit("evaluate", "1 + 1"), timeout=PATIENCE), 2)
 
+    def test_the_type_of_a_stopped_worker_is_no_program_after_a_restart_of_the_node(self):
+        script = "import rc_node\nworker = rc_node.Worker()\nworker.task('uname')(len)\nworker.serve()"
+        (self.folder / "namesake.py").write_text(script)
+        with self.worker("namesake.py", task_type="uname"):
+            pass
+        self.host.kill()
+        self.host.start()
+
+        line = [rc_node.program(), "submit", "--data-dir", str(self.host.data), "-o", "json", "--", "uname"]
+        submitted = subprocess.run(line, env=environment(self.top), capture_output=True, text=True)
+        task = json.loads(submitted.stdout)
+        self.client.cancel(task["task_id"])
+
+        self.assertEqual(task["cause"]["code"], "worker_stopped")
+
     def test_a_script_in_the_home_directory_does_not_open_it(self):
         with self.worker("worker.py", home=self.folder):
             self.skip_without_sandbox()

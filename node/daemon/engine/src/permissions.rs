@@ -5,6 +5,7 @@ pub(crate) mod command;
 mod disk_notes;
 pub(crate) mod handler_factory;
 mod hardware;
+mod known_worker_types;
 mod own_files;
 pub(crate) mod types;
 mod worker_handlers;
@@ -141,6 +142,7 @@ impl NodeHandle {
                 return Err(error.into());
             }
         };
+        factory.workers.note_offer(&task_types);
         self.apply_handlers(built, config, BTreeSet::new()).await?;
 
         tracing::info!(?task_types, "a worker offers task types");
@@ -151,7 +153,6 @@ impl NodeHandle {
     async fn withdraw_handlers(self, task_types: BTreeSet<String>) {
         let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
         let versions = factory.workers.remove(&task_types);
-        factory.workers.note_stop(&task_types);
         tracing::info!(?task_types, "a worker has stopped");
 
         match factory.build(config.clone()).await {

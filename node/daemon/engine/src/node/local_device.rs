@@ -78,7 +78,7 @@ impl LocalDevice {
             secrets: Arc::clone(&secrets),
             hubs: HandlerHubs::default(),
         };
-        let mut factory = HandlerFactory::new(parts.clone(), private, alone.clone(), failing);
+        let mut factory = HandlerFactory::new(parts.clone(), &config.data_dir, private, alone.clone(), failing);
         let handlers = factory.build(config.clone()).await?;
         let HandlerParts { name, hubs, .. } = parts;
         let HandlerHubs { published, warm, kept, replicas, .. } = hubs.clone();

@@ -105,6 +105,7 @@ pub(crate) struct HandlerFactory {
 impl HandlerFactory {
     pub(crate) fn new(
         parts: HandlerParts,
+        data_dir: &std::path::Path,
         private: Vec<PathBuf>,
         alone: BTreeSet<String>,
         failing: BTreeMap<String, WhyNot>,
@@ -115,7 +116,7 @@ impl HandlerFactory {
             private,
             alone,
             failing,
-            workers: WorkerHandlers::default(),
+            workers: WorkerHandlers::new(data_dir),
             pool,
             commands: None,
             granted: None,

@@ -1,6 +1,7 @@
 //! The task types that worker programs of the owner offer while they run. Each is a warm program, like a
 //! `[handlers.NAME]` in the configuration. Does not know how a worker reaches the node.
 
+use super::known_worker_types::KnownWorkerTypes;
 use rc_node_config::NodeConfig;
 use rc_node_handler::{TaskHandler, TaskPermission};
 use rc_node_model::api::InvalidRequest;
@@ -16,6 +17,7 @@ use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_runner::handlers::worker_protocol::{self, SubtaskApi};
 use rc_node_sandbox::Sandbox;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -23,12 +25,10 @@ use std::time::Duration;
 const TYPES_MAX: usize = 64;
 
 /// The handlers of all connected workers.
-#[derive(Default)]
 pub(super) struct WorkerHandlers {
     by_type: BTreeMap<String, WorkerHandler>,
     offer_count: u64,
-    /// The types that no worker offers any more, the latest last.
-    stopped: Vec<String>,
+    known: KnownWorkerTypes,
 }
 
 struct WorkerHandler {
@@ -40,6 +40,10 @@ struct WorkerHandler {
 }
 
 impl WorkerHandlers {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        Self { by_type: BTreeMap::new(), offer_count: 0, known: KnownWorkerTypes::load(data_dir) }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.by_type.is_empty()
     }
@@ -82,15 +86,15 @@ impl WorkerHandlers {
         removed.map(|handler| handler.version).collect()
     }
 
-    /// Remembers that the worker of these types has stopped.
-    pub(super) fn note_stop(&mut self, task_types: &BTreeSet<String>) {
-        self.stopped.retain(|task_type| !task_types.contains(task_type) && !self.by_type.contains_key(task_type));
-        self.stopped.extend(task_types.iter().cloned());
-        self.stopped.drain(..self.stopped.len().saturating_sub(STOPPED_TYPES_MAX));
+    /// Remembers that a worker has offered these types.
+    pub(super) fn note_offer(&mut self, task_types: &BTreeSet<String>) {
+        self.known.add(task_types);
     }
 
+    /// The latest types that a worker has offered, and that none offers now.
     pub(super) fn stopped_types(&self) -> Vec<String> {
-        self.stopped.iter().filter(|task_type| !self.by_type.contains_key(*task_type)).cloned().collect()
+        let stopped = self.known.latest_first().filter(|task_type| !self.by_type.contains_key(*task_type));
+        stopped.take(STOPPED_TYPES_MAX).cloned().collect()
     }
 
     fn check_name(&self, task_type: &str, config: &NodeConfig) -> Result<(), InvalidRequest> {

@@ -9,7 +9,7 @@ pub const FINGERPRINT_BYTES_MAX: usize = 64;
 /// Most fingerprints in a record, which has room for 256 notes of all kinds.
 pub const FINGERPRINTS_MAX: usize = 64;
 /// Most task types of stopped workers in a record.
-pub const STOPPED_TYPES_MAX: usize = 16;
+pub const STOPPED_TYPES_MAX: usize = 64;
 
 const FINGERPRINT_PREFIX: &str = "handler:";
 const STOPPED_PREFIX: &str = "stopped-worker:";

@@ -23,7 +23,7 @@ use rc_node_config::SettingsLayer;
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::ModuleKind;
 use rc_node_model::command::payload::CommandPayload;
-use rc_node_model::routes::{MISSING_PROGRAMS, PEERS, PLAN, ProgramSearch};
+use rc_node_model::routes::{MISSING_PROGRAMS, PEERS, PLAN, ProgramSearch, TASKS, TaskListQuery};
 use serde_json::json;
 use std::ffi::OsString;
 use std::path::Path;
@@ -170,7 +170,8 @@ async fn is_missing(session: &mut NodeSession, peers: &[PeerView], program: &str
     missing.map_or(true, |missing| !missing.is_empty())
 }
 
-/// Whether a device knows this task type or has lost its worker, or a module is registered under its name.
+/// Whether a device knows this task type or has lost its worker, a module is registered under its name, or a task of the type
+/// has completed. Only the last shows a worker that has stopped under a node before 0.7.0.
 async fn is_offered(session: &mut NodeSession, peers: &[PeerView], task_type: &str) -> Result<bool, CliError> {
     let knows =
         |peer: &PeerView| peer.task_types.iter().any(|known| known == task_type) || peer.lacks.contains_key(task_type);
@@ -180,7 +181,17 @@ async fn is_offered(session: &mut NodeSession, peers: &[PeerView], task_type: &s
 
     // A name that no type can have is refused.
     let plan = session.client.call(PLAN.call().body(to_json(&json!({ "task_type": task_type })))).await;
-    Ok(plan.is_ok_and(|plan| NoFitReason::new(plan.task.cause.as_ref(), None).has_worker_stopped))
+    if plan.is_ok_and(|plan| NoFitReason::new(plan.task.cause.as_ref(), None).has_worker_stopped) {
+        return Ok(true);
+    }
+
+    let completed = TaskListQuery {
+        limit: Some(1),
+        status: Some("completed".to_owned()),
+        task_type: Some(task_type.to_owned()),
+        ..TaskListQuery::default()
+    };
+    Ok(session.client.call(TASKS.call().query(&completed)).await.is_ok_and(|tasks| !tasks.is_empty()))
 }
 
 /// The same if no node may be running: a temporary one offers the handlers of its settings, and may find others.
