@@ -34,11 +34,6 @@ def is_instance(value: Any) -> bool:
     return dataclasses.is_dataclass(value) and not isinstance(value, type)
 
 
-def is_in(kind: Any) -> bool:
-    """Whether a type is a dataclass, or contains one as ``list[Photo]`` does."""
-    return dataclasses.is_dataclass(kind) or any(map(is_in, typing.get_args(kind)))
-
-
 def to_json(value: Any) -> Any:
     """Converts a dataclass, and all in it that the functions below can restore."""
     if is_instance(value):

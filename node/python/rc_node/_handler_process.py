@@ -101,13 +101,12 @@ def _forget_channel() -> None:
     channel.current = None
 
 
-def answer_tasks(pipes: TaskPipes, handlers: Mapping[str, Handler]) -> NoReturn:
-    """Ends the process after the last task."""
-    handler = handlers.get(pipes.task_type)
-    if handler is None:
+def answer_tasks(pipes: TaskPipes, handlers: Mapping[str, tuple[Handler, Any]]) -> NoReturn:
+    """Ends the process after the last task. ``handlers`` has each function with the type of its payload."""
+    if pipes.task_type not in handlers:
         _refuse_all(f"the worker script no longer registers {pipes.task_type}; start the worker again")
 
-    runner = HandlerRunner(handler)
+    runner = HandlerRunner(*handlers[pipes.task_type])
     if channel.current is None:
         _answer_lines(pipes, runner)
     else:
@@ -206,7 +205,9 @@ def _summary(error: BaseException) -> str:
 
 
 def _advice(error: BaseException, raising_file: str) -> str:
-    """The way around a limit of the sandbox that may have caused the exception."""
+    """The way around a limit of the sandbox, or a default, that may have caused the exception."""
+    if isinstance(error, AttributeError) and str(error).startswith("'dict' object has no attribute"):
+        return "to get the payload as a dataclass, register the handler with @worker.task(payload=TheClass)"
     if isinstance(error, KeyError) and raising_file == os.getenv.__code__.co_filename:
         return "a handler gets only the variables in Worker(env=...)"
     if isinstance(error, FileNotFoundError):

@@ -33,6 +33,7 @@ _WAIT_SECONDS = 1.0 if sys.platform == "win32" else None
 
 class _Registration(NamedTuple):
     handler: Handler
+    payload_type: Any
     timeout: float | None
     memory_bytes: int | None
 
@@ -80,24 +81,33 @@ class Worker:
 
     @overload
     def task(
-        self, name: str | None = None, /, *, timeout: float | None = None, memory_bytes: int | None = None
+        self,
+        name: str | None = None,
+        /,
+        *,
+        payload: Any = Any,
+        timeout: float | None = None,
+        memory_bytes: int | None = None,
     ) -> Callable[[H], H]: ...
 
-    def task(self, name: Any = None, /, *, timeout: float | None = None, memory_bytes: int | None = None) -> Any:
+    def task(
+        self, name: Any = None, /, *, payload: Any = Any, timeout: float | None = None, memory_bytes: int | None = None
+    ) -> Any:
         """A decorator that registers a function, by default under its own name.
 
-        The function takes the payload and returns the result, as JSON values or dataclasses. It may be ``async``.
+        The function takes the payload as a JSON value, or converted to the type ``payload``, such as a dataclass. It
+        returns a JSON value or a dataclass, and may be ``async``.
         ``timeout`` limits each task in seconds, and ``memory_bytes`` its process.
         """
         if callable(name):
-            return self.task(timeout=timeout, memory_bytes=memory_bytes)(name)
+            return self.task(payload=payload, timeout=timeout, memory_bytes=memory_bytes)(name)
 
         def register(handler: H) -> H:
             task_type = name or handler.__name__
             if task_type in self._registrations:
                 raise ValueError(f'{task_type} has a handler already; give this one another name with task("NAME")')
             _check_signature(task_type, handler)
-            self._registrations[task_type] = _Registration(handler, timeout, memory_bytes)
+            self._registrations[task_type] = _Registration(handler, payload, timeout, memory_bytes)
             return handler
 
         return register
@@ -106,7 +116,7 @@ class Worker:
         """Offers the task types until Ctrl-C, SIGTERM or ``stop()``. Running tasks then move to other workers."""
         atexit.unregister(self._warn_if_unserved)
         if _handler_process.pipes is not None:
-            handlers = {name: registration.handler for name, registration in self._registrations.items()}
+            handlers = {name: (each.handler, each.payload_type) for name, each in self._registrations.items()}
             _handler_process.answer_tasks(_handler_process.pipes, handlers)
 
         if HANDLER_VARIABLE in os.environ:

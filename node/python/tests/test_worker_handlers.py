@@ -79,6 +79,10 @@ class Thumbnail:
     pixels: int
 
 @worker.task
+def only_annotated(job: Resize):
+    return job.width if "as_field" in job else job["width"]
+
+@worker.task(payload=Resize)
 def resize(job: Resize) -> Thumbnail:
     if job.width > neighbour.ANSWER:
         raise rc_node.InvalidPayload("too wide")
@@ -260,6 +264,11 @@ class Versions(HandlerCase):
 
         self.assertIn("`payload.quality` is an unknown field", str(error))
         self.assertEqual(len(self.client.task(error.result.task_id)["attempts"]), 1)
+
+    def test_an_annotation_does_not_change_the_payload(self):
+        with self.worker("worker.py"):
+            self.assertEqual(self.value("only_annotated", {"width": "any", "unknown": 1}), "any")
+            self.assertIn("@worker.task(payload=TheClass)", str(self.failure("only_annotated", {"as_field": 1})))
 
     def test_a_failure_ends_a_map(self):
         with self.assertRaisesRegex(rc_node.TaskFailed, "`result.pixels` is missing"):

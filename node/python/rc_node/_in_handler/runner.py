@@ -8,28 +8,12 @@ import os
 import signal
 import sys
 import threading
-import typing
 from typing import Any, Callable
 
 from .. import _dataclasses
 from .._errors import TaskCancelled
 
 Handler = Callable[[Any], Any]
-
-
-def _payload_type(handler: Handler) -> Any:
-    """The annotation of the handler's argument if it has a dataclass. All other handlers get plain JSON values."""
-    try:
-        annotation = next(iter(inspect.signature(handler).parameters.values())).annotation
-        if isinstance(annotation, str):
-            # Only this annotation is evaluated, because another one may name a type that only a type checker imports.
-            function = inspect.unwrap(handler)
-            names = getattr(function, "__globals__", None) or vars(sys.modules[function.__module__])
-            holder = type("Holder", (), {"__annotations__": {"payload": annotation}})
-            annotation = typing.get_type_hints(holder, names)["payload"]
-    except Exception:
-        return Any
-    return annotation if _dataclasses.is_in(annotation) else Any
 
 
 def _dataclass_to_json(value: Any) -> Any:
@@ -48,9 +32,9 @@ def _encode(result: Any) -> bytes:
 class HandlerRunner:
     """Runs the coroutines of an ``async def`` handler all on one event loop, so that they can share connections."""
 
-    def __init__(self, handler: Handler) -> None:
+    def __init__(self, handler: Handler, payload_type: Any) -> None:
         self._handler = handler
-        self._payload_type = _payload_type(handler)
+        self._payload_type = payload_type
         self._loop: Any = None
         #: The asyncio task of the handler, while it runs.
         self._task: Any = None
