@@ -2,7 +2,7 @@
 
 use crate::app::{App, ProgramHandler};
 use futures_util::future::LocalBoxFuture;
-use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
+use rc_node_cli::launcher::{EngineError, LingeringNode, NodeLaunchError, NodeLauncher, RunningNode};
 use rc_node_config::{DaemonConfig, LogFormat, NodeConfig, paths};
 use rc_node_engine::handle::NodeHandle;
 use rc_node_engine::node::{Node, NodeError, StartOptions};
@@ -151,11 +151,12 @@ impl RunningNode for NodeDaemon {
     }
 
     /// Stops the HTTP port first, then the node itself, then the socket.
-    fn stop(mut self: Box<Self>) -> LocalBoxFuture<'static, ()> {
+    fn stop(mut self: Box<Self>) -> LocalBoxFuture<'static, Option<LingeringNode>> {
         Box::pin(async move {
             drop(self.servers.http.take());
-            shut_down(&self.handle).await;
+            let lingering = shut_down(&self.handle).await;
             drop(self.servers);
+            lingering
         })
     }
 }
@@ -172,10 +173,12 @@ fn private_paths(settings: &DaemonConfig, socket: &Path) -> Vec<PathBuf> {
     paths
 }
 
-async fn shut_down(node: &NodeHandle) {
-    if tokio::time::timeout(SHUTDOWN_TIME_MAX, node.shutdown()).await.is_err() {
+async fn shut_down(node: &NodeHandle) -> Option<LingeringNode> {
+    let Ok(lingering) = tokio::time::timeout(SHUTDOWN_TIME_MAX, node.shutdown_or_linger()).await else {
         tracing::warn!("the node took too long to stop");
-    }
+        return None;
+    };
+    Some(Box::pin(lingering?))
 }
 
 fn server_error(socket: &Path, error: ServerStartError) -> NodeLaunchError {

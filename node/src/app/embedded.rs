@@ -75,6 +75,9 @@ impl EmbeddedNode {
     }
 
     /// Gives running tasks back to the cluster, writes everything to disk, and disconnects.
+    ///
+    /// If a handler with side effects still blocks after some seconds and the cluster has other members, this returns, but the
+    /// node keeps that task and its data directory until the handler returns or the process ends.
     pub async fn stop(self) {
         // An error means that the runtime is shutting down, which drops the thread's handle and so stops the node.
         let _ = tokio::task::spawn_blocking(move || self.thread.stop()).await;

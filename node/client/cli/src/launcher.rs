@@ -63,8 +63,12 @@ pub trait RunningNode {
     fn stop_requested(&mut self) -> LocalBoxFuture<'_, Option<DevicePermissions>>;
 
     /// Stops the node and its servers.
-    fn stop(self: Box<Self>) -> LocalBoxFuture<'static, ()>;
+    fn stop(self: Box<Self>) -> LocalBoxFuture<'static, Option<LingeringNode>>;
 }
+
+/// The end of a stopped node that keeps the task of a blocked handler, so that no other device runs it beside that handler. The
+/// node's runtime has to go on until this future completes or the process ends.
+pub type LingeringNode = LocalBoxFuture<'static, ()>;
 
 /// The node did not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]

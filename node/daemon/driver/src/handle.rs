@@ -12,6 +12,7 @@ pub(crate) mod waiters;
 pub(crate) mod waits;
 pub mod weak_handle;
 
+use crate::event_loop::shutdown::StopOutcome;
 use crate::event_loop::state::Driver;
 use crate::handle::answer::{ReplySender, answer};
 use crate::handle::request::DriverRequest;
@@ -167,8 +168,15 @@ impl DriverHandle {
     }
 
     /// Stops the node: informs the peers, stops attempts, writes everything to disk. Returns when that is done.
-    pub async fn shutdown(&self) {
+    pub async fn shutdown(&self) -> StopOutcome {
         // `Stopping` means that the node has already stopped.
-        let _: Result<(), DriverError> = self.ask(|answer| DriverRequest::Shutdown { answer }).await;
+        self.ask(|answer| DriverRequest::Shutdown { answer }).await.unwrap_or(StopOutcome::Closed)
+    }
+
+    /// Waits until the driver has ended.
+    pub async fn closed(&self) {
+        if let Some(sender) = self.requests.downgrade().upgrade() {
+            sender.closed().await;
+        }
     }
 }

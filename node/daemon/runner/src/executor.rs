@@ -34,7 +34,6 @@ use crate::handlers::HandlerRegistry;
 use rc_node_handler::{AttemptSettings, BlobAccess, TaskInfo, TaskSink};
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
-use rc_node_model::task_types::built_in;
 use rc_scheduler::DeviceId;
 use run::RunningAttempt;
 
@@ -251,8 +250,8 @@ impl TaskExecutor {
         let inner = Arc::clone(&self.inner);
         let handler = self.registry.get(&assignment.task_type).cloned();
         let is_inline = handler.as_ref().is_none_or(|handler| handler.runs_inline());
-        let has_handler_thread = !is_inline && built_in(&assignment.task_type).is_none();
-        let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings, has_handler_thread));
+        let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings, handler.as_deref()));
+        let has_handler_thread = run.has_handler_thread;
 
         let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
@@ -336,6 +335,12 @@ impl TaskExecutor {
     /// Number of running attempts.
     pub fn running(&self) -> usize {
         self.inner.running().len()
+    }
+
+    /// Whether a running handler would go on beside its retry on another device if the node ended now.
+    #[doc(hidden)]
+    pub fn would_overlap_retry(&self) -> bool {
+        self.inner.running().values().any(|run| run.would_overlap_retry())
     }
 
     /// The handlers, by task type.

@@ -3,7 +3,7 @@
 use super::{EngineError, NodeLaunchError, NodeLauncher};
 use rc_node_config::DaemonConfig;
 use std::path::{Path, PathBuf};
-use std::thread::JoinHandle;
+use std::sync::mpsc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -14,7 +14,8 @@ const RUNTIME_END_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct NodeThread {
     stop: oneshot::Sender<()>,
-    thread: JoinHandle<()>,
+    /// Its sender is dropped when the node has ended, or lingers.
+    ended: mpsc::Receiver<()>,
 }
 
 impl NodeThread {
@@ -26,13 +27,14 @@ impl NodeThread {
     ) -> Result<Self, NodeLaunchError> {
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel();
-        let thread = std::thread::Builder::new()
+        let (running, ended) = mpsc::channel();
+        std::thread::Builder::new()
             .name("node".to_owned())
-            .spawn(move || run_node(launcher, &settings, &socket, started, stopped))
+            .spawn(move || run_node(launcher, &settings, &socket, started, stopped, running))
             .map_err(NodeLaunchError::Threads)?;
 
         match start.await {
-            Ok(Ok(())) => Ok(Self { stop, thread }),
+            Ok(Ok(())) => Ok(Self { stop, ended }),
             Ok(Err(error)) => Err(error),
             Err(_) => Err(NodeLaunchError::Engine(EngineError::Failed("its thread ended unexpectedly".to_owned()))),
         }
@@ -42,7 +44,7 @@ impl NodeThread {
     pub fn stop(self) {
         // The thread may have ended already.
         let _ = self.stop.send(());
-        let _ = self.thread.join();
+        let _ = self.ended.recv();
     }
 }
 
@@ -53,16 +55,20 @@ fn run_node(
     socket: &Path,
     started: oneshot::Sender<Result<(), NodeLaunchError>>,
     stopped: oneshot::Receiver<()>,
+    running: mpsc::Sender<()>,
 ) {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return drop(started.send(Err(NodeLaunchError::Threads(error)))),
     };
 
-    runtime.block_on(async {
+    let lingering = runtime.block_on(async {
         let mut node = match launcher.start(settings, socket).await {
             Ok(node) => node,
-            Err(error) => return drop(started.send(Err(error))),
+            Err(error) => {
+                drop(started.send(Err(error)));
+                return None;
+            }
         };
         drop(started.send(Ok(())));
 
@@ -70,7 +76,12 @@ fn run_node(
             _ = stopped => {}
             _ = node.stop_requested() => {}
         }
-        node.stop().await;
+        node.stop().await
     });
+
+    if let Some(end) = lingering {
+        drop(running);
+        runtime.block_on(end);
+    }
     runtime.shutdown_timeout(RUNTIME_END_TIME_MAX);
 }

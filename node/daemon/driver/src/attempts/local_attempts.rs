@@ -110,6 +110,11 @@ impl LocalAttempts {
         self.executor.abandoned().count().get()
     }
 
+    /// Whether a running handler would go on beside its retry on another device if the node ended now.
+    pub(crate) fn would_overlap_retry(&self) -> bool {
+        self.executor.would_overlap_retry()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.started_at.is_empty()
     }

@@ -4,6 +4,7 @@ use crate::attempts::blob_staging::StagingEvent;
 use crate::capacity::watch::CapacityUpdate;
 use crate::disk::device_records::{self, DEVICE_CELL};
 use crate::disk::keys;
+use crate::event_loop::shutdown::StopOutcome;
 use crate::event_loop::state::Driver;
 use crate::handle::answer::ReplySender;
 use crate::network::links::log_rejection;
@@ -238,7 +239,7 @@ impl Driver {
     }
 
     /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
-    pub(crate) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
+    pub(crate) fn begin_stop(&mut self, caller: Option<ReplySender<StopOutcome>>) {
         let view = self.core.view();
         let saves_state = |spec| has_checkpoints(spec) || rc_scheduler::service::is_replica(spec);
         let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(saves_state));

@@ -57,7 +57,7 @@ impl DriverLoop {
         self.driver.begin();
         let mut alarm = DeadlineTimer::new();
 
-        while !self.driver.has_stopped() {
+        while !self.driver.advance_stop() {
             // The device is "streaming" while short attempts end in quick succession and more are queued. Writes may then
             // wait for those of the next turns, so that they share a disk sync.
             let may_wait = self.driver.core.view().is_streaming() && !self.driver.shutdown.has_begun();
@@ -204,17 +204,28 @@ impl Driver {
     }
 
     fn next_wake(&self) -> Option<MonoTime> {
-        [self.core.wake(), self.disk.wake(), self.shutdown.deadline(), Some(self.capacity.wake())]
+        [self.core.wake(), self.disk.wake(), self.shutdown.wake(), Some(self.capacity.wake())]
             .into_iter()
             .flatten()
             .min()
     }
 
-    /// Returns whether nothing runs and everything is on disk, or the time limit has passed.
-    fn has_stopped(&self) -> bool {
-        self.shutdown.deadline().is_some_and(|deadline| {
-            let done = self.attempts.is_empty() && self.disk.is_idle();
-            done || clock::now().mono >= deadline
-        })
+    /// Returns whether the node may close: nothing runs and everything is on disk, or the time limit has passed and no handler
+    /// makes it [linger](super::shutdown).
+    fn advance_stop(&mut self) -> bool {
+        let is_overdue = |driver: &Self| driver.shutdown.deadline().is_some_and(|limit| clock::now().mono >= limit);
+        if !self.shutdown.has_begun() {
+            return false;
+        }
+
+        let view = self.core.view();
+        let has_other_members = view.members().present().any(|device| device != view.me());
+        if is_overdue(self) && has_other_members && self.attempts.would_overlap_retry() {
+            self.shutdown.linger();
+            return false;
+        }
+
+        self.shutdown.end_lingering();
+        self.attempts.is_empty() && self.disk.is_idle() || is_overdue(self)
     }
 }

@@ -1,4 +1,8 @@
 //! The stop of the driver: its time limit, the callers that wait for it, and the closing of network and log.
+//!
+//! Nothing can end the thread of a Rust handler. If one with side effects still blocks at the time limit, closing the network
+//! would let another device run its task beside it. So the callers are answered, and the driver *lingers*: it keeps the lease
+//! until the handler returns or the process ends.
 
 use crate::disk::DiskWriter;
 use crate::handle::answer::{ReplySender, answer};
@@ -13,12 +17,23 @@ const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 /// It is below the 90 s after which systemd kills a unit.
 const SAVING_STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(80);
 
+/// The state in which a stop has left the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopOutcome {
+    /// The log and the network are closed.
+    Closed,
+    /// It keeps the lease of a handler that blocks, and closes when that handler returns.
+    Lingering,
+}
+
 /// The progress of a stop, and the callers that wait for its end.
 #[derive(Debug, Default)]
 pub struct ShutdownState {
     /// Set when the stop begins.
     deadline: Option<MonoTime>,
-    callers: Vec<ReplySender<()>>,
+    callers: Vec<ReplySender<StopOutcome>>,
+    is_lingering: bool,
     /// The number of requests to drain for a restart that have not expired.
     pub(crate) restart_drains: usize,
 }
@@ -26,7 +41,7 @@ pub struct ShutdownState {
 impl ShutdownState {
     /// Begins the stop; `false` if it has begun before. Either way, `caller` is answered when the stop is complete.
     /// `is_saving` means that a running attempt may have to save its state, and selects the longer time limit.
-    pub(crate) fn begin(&mut self, caller: Option<ReplySender<()>>, is_saving: bool) -> bool {
+    pub(crate) fn begin(&mut self, caller: Option<ReplySender<StopOutcome>>, is_saving: bool) -> bool {
         self.callers.extend(caller);
         if self.has_begun() {
             return false;
@@ -43,6 +58,28 @@ impl ShutdownState {
 
     pub(crate) const fn deadline(&self) -> Option<MonoTime> {
         self.deadline
+    }
+
+    /// The time at which the driver has to look at the stop again. A lingering one waits for the end of an attempt.
+    pub(crate) fn wake(&self) -> Option<MonoTime> {
+        self.deadline.filter(|_| !self.is_lingering)
+    }
+
+    /// Answers the callers although the driver goes on.
+    pub(crate) fn linger(&mut self) {
+        if !std::mem::replace(&mut self.is_lingering, true) {
+            tracing::warn!("a handler does not stop; its task stays here until it returns or the process ends");
+        }
+        for caller in self.callers.drain(..) {
+            answer(caller, Ok(StopOutcome::Lingering));
+        }
+    }
+
+    /// Begins a new time limit after the last blocked handler, so that the end of its attempt reaches the other devices.
+    pub(crate) fn end_lingering(&mut self) {
+        if std::mem::take(&mut self.is_lingering) {
+            self.deadline = Some(clock::now().mono + STOP_TIME_MAX);
+        }
     }
 
     /// Sends queued messages, disconnects, and closes the log.
@@ -63,7 +100,7 @@ impl ShutdownState {
 
         tracing::info!("stopped");
         for caller in self.callers {
-            answer(caller, Ok(()));
+            answer(caller, Ok(StopOutcome::Closed));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The requests that a [`DriverHandle`](crate::handle::DriverHandle) sends to the driver, each with the channel
 //! for its answer.
 
+use crate::event_loop::shutdown::StopOutcome;
 use crate::event_loop::state::Driver;
 use crate::handle::answer::ReplySender;
 use crate::handle::pending::AcceptedTasks;
@@ -29,7 +30,7 @@ pub(crate) enum DriverRequest {
     Call(Box<dyn FnOnce(&mut Driver) + Send>),
     /// The only request that a stopping driver handles.
     Shutdown {
-        answer: ReplySender<()>,
+        answer: ReplySender<StopOutcome>,
     },
 }
 

@@ -1,6 +1,7 @@
 //! The public methods of [`NodeHandle`] that the driver answers alone.
 
 use super::NodeHandle;
+use rc_node_driver::event_loop::shutdown::StopOutcome;
 use rc_node_driver::handle::queries::BatchList;
 use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::log_event::{AttemptProgress, LogEvent};
@@ -33,8 +34,18 @@ impl NodeHandle {
     }
 
     /// Stops the node: informs the peers, stops attempts, writes everything to disk. Returns when that is done.
+    ///
+    /// If a handler with side effects still blocks after some seconds and the cluster has other members, this returns, but the
+    /// node keeps that task and its data directory until the handler returns or the process ends.
     pub async fn shutdown(&self) {
         self.driver.shutdown().await;
+    }
+
+    /// Like [`Self::shutdown`]. If a handler that blocks keeps the node from closing, returns a future that waits for that.
+    #[doc(hidden)]
+    pub async fn shutdown_or_linger(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let driver = self.driver.clone();
+        (driver.shutdown().await == StopOutcome::Lingering).then_some(async move { driver.closed().await })
     }
 
     /// Assigns trace ids. With a `context`, all tasks join the submitter's trace. Without one, the tasks of a batch share a

@@ -23,6 +23,7 @@ use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{AttemptSettings, OutputStream, SuspensionTerms, TaskContext, TaskHandler, TaskSink};
 use rc_node_model::task::error::TaskError;
 use rc_node_model::task::limits::TaskLimits;
+use rc_node_model::task_types::built_in;
 
 /// Longest text of a progress report, bytes.
 const PROGRESS_TEXT_BYTES_MAX: usize = 256;
@@ -71,6 +72,7 @@ pub(super) struct RunningAttempt {
     unwanted: CancellationToken,
     /// The handler runs on a [`HandlerThread`], so it cannot keep the attempt from noticing its time limit.
     pub(super) has_handler_thread: bool,
+    has_side_effects: bool,
     /// Whether the attempt keeps the watchdog awake. A service's replica does not, because it runs for months and never
     /// blocks its thread.
     pub(super) is_watched: bool,
@@ -81,8 +83,11 @@ impl RunningAttempt {
         inner: &Arc<ExecutorInner>,
         assignment: &AttemptAssignment,
         settings: Arc<AttemptSettings>,
-        has_handler_thread: bool,
+        handler: Option<&dyn TaskHandler>,
     ) -> Self {
+        let has_handler_thread =
+            handler.is_some_and(|handler| !handler.runs_inline()) && built_in(&assignment.task_type).is_none();
+
         let device_limits = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
         let mut limits = assignment.sandbox.clone().tighten(device_limits);
         let mut time_limit_name = "its time limit (--timeout)";
@@ -118,6 +123,7 @@ impl RunningAttempt {
             closed: AtomicBool::new(false),
             unwanted: CancellationToken::new(),
             has_handler_thread,
+            has_side_effects: handler.is_some_and(TaskHandler::side_effects),
             // A service's replica is recognised by a variable in its environment.
             is_watched: !has_handler_thread
                 && assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
@@ -140,6 +146,11 @@ impl RunningAttempt {
 
     fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
+    }
+
+    /// Whether its handler would outlast the node and have side effects, while another device may run the task.
+    pub(super) fn would_overlap_retry(&self) -> bool {
+        self.has_handler_thread && self.has_side_effects && !self.unwanted.is_cancelled()
     }
 
     pub(super) fn suspend(&self, suspended: bool) -> bool {
@@ -250,11 +261,10 @@ pub(super) async fn drive(
         slot.send(started);
     }
 
-    let has_side_effects = handler.side_effects();
     let call = call_handler(run.ctx.clone(), handler, payload, inner.limits.payload_bytes_max);
     let outcome = if run.has_handler_thread {
-        let thread = HandlerThread::start(&run.ctx, abandoned, has_side_effects, guard_panics(call).in_current_span());
-        wait_for_thread(&run, thread, has_side_effects).await
+        let call = guard_panics(call).in_current_span();
+        wait_for_thread(&run, HandlerThread::start(&run.ctx, abandoned, run.has_side_effects, call)).await
     } else {
         run.outcome(wait_for_handler(&run, call).await)
     };
@@ -274,13 +284,13 @@ async fn call_handler(
 
 /// Waits for a handler on a thread of its own. The end of an attempt lets the next one start on any device. So the end is
 /// held back while a handler with side effects still runs, and a timeout that cannot wait any longer is final.
-async fn wait_for_thread(run: &RunningAttempt, mut thread: HandlerThread, has_side_effects: bool) -> ExecutionOutcome {
+async fn wait_for_thread(run: &RunningAttempt, mut thread: HandlerThread) -> ExecutionOutcome {
     if let Some(returned) = wait_for_handler(run, thread.result()).await {
         return run.outcome(Some(returned));
     }
 
     thread.give_up();
-    if has_side_effects {
+    if run.has_side_effects {
         let patience = run.ctx.limits().timeout.saturating_add(LATE_HANDLER_PATIENCE).saturating_sub(run.run_time());
         tokio::select! {
             () = thread.ended().cancelled() => {}
@@ -296,7 +306,12 @@ async fn wait_for_thread(run: &RunningAttempt, mut thread: HandlerThread, has_si
         return outcome;
     }
     tracing::warn!("abandoned a handler that did not stop; it takes a slot until it returns");
-    if has_side_effects && outcome.timed_out { outcome.without_retry() } else { outcome }
+    if run.would_overlap_retry() && outcome.stopped.is_some() {
+        // The handler has ignored a preemption until its time limit.
+        let outcome = ExecutionOutcome { stopped: None, ..outcome };
+        return outcome.timed_out(run.ctx.limits().timeout, run.time_limit_name).without_retry();
+    }
+    if run.has_side_effects && outcome.timed_out { outcome.without_retry() } else { outcome }
 }
 
 /// Waits for the handler, and stops it at its time limit. Returns `None` if it ignores a stop and is abandoned.

@@ -6,10 +6,10 @@ use crate::args::RunArgs;
 use crate::command::shared::local_node::boot_unit::{LOG_FILE, serving};
 use crate::command::shared::local_node::failed_start::StartFailure;
 use crate::command::shared::local_node::last_run::{LastRun, LogPlace};
-use crate::command::shared::local_node::node_control::IN_BACKGROUND;
+use crate::command::shared::local_node::node_control::{self, IN_BACKGROUND};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::launcher::{RunningNode, no_runtime};
+use crate::launcher::{LingeringNode, RunningNode, no_runtime};
 use crate::output::{FormatPrinter, OutputFormat, address as shown};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_config::{DaemonConfig, LogFormat, paths, unknown_variables};
@@ -51,6 +51,22 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         settings.can_restart = true;
 
         let outcome = runtime.block_on(serve(paths, &mut settings, &mut record, &mut terminal));
+        let outcome = match outcome {
+            Ok((ControlFlow::Break(exit), Some(_lingering))) => {
+                // The end of the process ends the blocked handler and the node's connections at the same moment.
+                std::mem::forget(runtime);
+                return Ok(exit.code());
+            }
+            Ok((restart @ ControlFlow::Continue(()), Some(lingering))) => {
+                let error = node_control::replace_process(paths, &record);
+                tracing::warn!("the node restarts when its handler has returned: {}", error.in_one_line());
+                runtime.block_on(lingering);
+                Ok(restart)
+            }
+            Ok((next, None)) => Ok(next),
+            Err(failure) => Err(failure),
+        };
+
         // A handler that does not return must not keep the process alive.
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
         match (outcome, fallback.take()) {
@@ -167,7 +183,7 @@ async fn serve(
     settings: &mut DaemonConfig,
     record: &mut LastRun,
     terminal: &mut NodeTerminal,
-) -> Result<ControlFlow<ExitKind>, StartFailure> {
+) -> Result<(ControlFlow<ExitKind>, Option<LingeringNode>), StartFailure> {
     if NodeSession::daemon(paths).await.is_ok() {
         return Err(StartFailure::DirectoryInUse(already_running(paths, &record.options)));
     }
@@ -206,8 +222,8 @@ async fn serve(
     tracing::info!("stopping: notifying the other devices, then closing the storage");
     // A further signal ends the process without waiting for the shutdown.
     tokio::select! {
-        () = daemon.stop() => Ok(next),
-        () = interrupt.hit() => Ok(ControlFlow::Break(ExitKind::Interrupted)),
+        lingering = daemon.stop() => Ok((next, lingering)),
+        () = interrupt.hit() => Ok((ControlFlow::Break(ExitKind::Interrupted), None)),
     }
 }
 

@@ -102,6 +102,20 @@ async fn a_preempted_attempt_ends_only_with_its_work() {
     assert_eq!(executor.abandoned().count().get(), 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_preempted_attempt_whose_work_outlasts_its_time_limit_is_final() {
+    let work = BlockedWork::default();
+    let (executor, mut events) = work.executor(WorkPlace::Handler);
+    executor.start(assignment("t", "work", json!(null)));
+    work.wait_for_start().await;
+
+    executor.stop("t", 3, AttemptStopReason::Preempted, Duration::ZERO);
+    let ended = outcome(&mut events).await;
+    assert_eq!((ended.stopped, ended.timed_out, ended.over_own_limit), (None, true, true));
+
+    work.release.cancel();
+}
+
 #[test]
 fn a_restarted_node_runs_a_task_only_after_its_abandoned_handler() {
     let device = DeviceId([26; 16]);

@@ -11,6 +11,7 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_node_config::paths;
 use rc_node_model::routes::{CLUSTER, JOBS, RESTART, RESTART_DRAIN, RESTART_IDLE};
+use std::convert::Infallible;
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -80,15 +81,49 @@ fn spawn(paths: &NodePaths, words: &[&str], earlier: &LastRun) -> io::Result<Chi
     #[cfg(windows)]
     std::os::windows::process::CommandExt::creation_flags(&mut command, 0x0800_0000);
 
-    command.args(words).arg("--data-dir").arg(&paths.data_dir).args(&earlier.options);
+    add_options(command.args(words), paths, earlier)?;
     command.envs(earlier.variables.iter().filter(|(name, _)| std::env::var_os(name).is_none()));
-    if let Some(config) = paths.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
-        command.arg("--config").arg(std::path::absolute(config)?);
-    }
     let dir = earlier.dir.as_ref().map(|dir| dir.to_path()).filter(|dir| dir.is_dir());
     let log = std::fs::File::options().create(true).append(true).open(paths.data_dir.join(LOG_FILE))?;
     command.current_dir(dir.as_ref().unwrap_or(&paths.data_dir)).env(IN_BACKGROUND, "1");
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
+}
+
+fn add_options(command: &mut Command, paths: &NodePaths, earlier: &LastRun) -> io::Result<()> {
+    command.arg("--data-dir").arg(&paths.data_dir).args(&earlier.options);
+    if let Some(config) = paths.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
+        command.arg("--config").arg(std::path::absolute(config)?);
+    }
+    Ok(())
+}
+
+/// Restarts the node of this process by starting its program anew under the same process id. That is the only way to end the
+/// thread of a handler. Returns only if it fails.
+pub(crate) fn replace_process(paths: &NodePaths, own_run: &LastRun) -> CliError {
+    // `config set` and `allow` remove the options that they replace from the saved record.
+    let run = LastRun::load(&paths.data_dir).unwrap_or_else(|| own_run.clone());
+    // A new process could not return to the earlier settings.
+    if let Err(error) = run.settings(paths).and_then(|settings| paths.check(&settings)) {
+        return error;
+    }
+
+    let Err(error) = execute_run(paths, &run);
+    CliError::file("start", "the program again", &error)
+}
+
+#[cfg(unix)]
+fn execute_run(paths: &NodePaths, run: &LastRun) -> io::Result<Infallible> {
+    let mut command = Command::new(rc_node_base::system::own_program::path()?);
+    add_options(command.arg("run"), paths, run)?;
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(super::last_run::is_setting)) {
+        command.env_remove(name);
+    }
+    Err(std::os::unix::process::CommandExt::exec(command.envs(&run.variables)))
+}
+
+#[cfg(windows)]
+fn execute_run(_: &NodePaths, _: &LastRun) -> io::Result<Infallible> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// The variable that tells a node that its output is the log file.
