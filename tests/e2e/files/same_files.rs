@@ -1,8 +1,6 @@
 //! A file is its device and inode, whichever hard link or mount point leads to it.
 
 use crate::files::kept_files::NodeWithWorkDir;
-#[cfg(target_os = "linux")]
-use {crate::trio::device, rc_rig::shell::Workplace};
 
 /// Runs each script in a new directory in which `mount` has made `in` and `out` one folder with the file `a`.
 fn with_two_mount_points(mount: &str, scripts: &[(&str, &str)]) {
@@ -149,48 +147,6 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
     for (number, (script, printed)) in cases.iter().enumerate() {
         let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b; set -e");
         assert_eq!(desk.run(&format!("{prepare}; {script}; test a -ef b; cat a")), *printed, "{script}");
-    }
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn a_command_without_a_second_run_changes_a_file_through_two_names_as_a_local_shell_does() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
-    node.start();
-    let place = Workplace::new(&node);
-
-    let lines = [
-        "echo x | tee -a a b",
-        "echo x >> a; echo x >> b; cat a b",
-        "cat a b; for name in a b c; do echo x >> $name; done",
-        "echo y >> b; sleep 0.1; printf x >> a",
-        "seq 0 1 | tee a b",
-        "for name in a b; do seq 0 1 > $name; done",
-        "for name in a b; do grep -q x $name || echo x >> $name; done",
-        "echo x >> a; echo x >> other",
-    ];
-    let clients = [
-        "rc-node exec --allow-network --in a --in b --in c --in other --out '*' -- sh -c 'LINE'",
-        "rc-node exec --idempotency-key KEY --in a --in b --in c --in other --out '*' -- sh -c 'LINE'",
-        "rc-node map --allow-network -N4 'LINE; : {}' a b c other",
-        // The results arrive a second time.
-        "rc-node exec --allow-network --in a --in b --in c --in other --out '*' -- sh -c 'LINE'; rc-node result last --out .",
-    ];
-
-    for (number, line) in lines.iter().enumerate() {
-        let content = ["echo 0", "true"][number % 2];
-        let run = |name: &str, script: &str| {
-            let prepare = format!("mkdir {name}; cd {name}; {content} > a; ln a b; ln a c; cp a other; set -e");
-            place.ok(&format!("{prepare}; {{ {script}; }} >&2; test a -ef b; tail a other"))
-        };
-
-        let local = run(&format!("{number}-local"), line);
-        for (at, client) in clients.iter().enumerate() {
-            let name = format!("{number}-{at}");
-            let script = client.replace("KEY", &name).replace("LINE", line);
-            assert_eq!(run(&name, &script), local, "{script}");
-        }
     }
 }
 

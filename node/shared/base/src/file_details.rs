@@ -194,16 +194,6 @@ impl ClockLag {
     }
 }
 
-/// An input to which a command has only appended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct AppendedInput {
-    /// Below the work directory.
-    pub path: BytePath,
-    /// Its length before the command.
-    pub sent_bytes: u64,
-}
-
 /// The field `files_details` of a command's result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -224,9 +214,6 @@ pub struct OutputDetails {
     /// Files of `in` whose names belong to other files now, as after `sed -i` or `mv`.
     #[serde(skip_serializing_if = "is_default")]
     pub replaced: Vec<BytePath>,
-    /// Files of `in` that may be one file of the submitter, if the command's additions to them are independent of each other.
-    #[serde(skip_serializing_if = "is_default")]
-    pub appended: Vec<AppendedInput>,
     /// Files and directories that went with the command and are gone.
     #[serde(skip_serializing_if = "is_default")]
     pub removed: Vec<BytePath>,

@@ -13,8 +13,6 @@ pub struct AttemptSettings {
     pub scope: AttemptScope,
     /// The facts that decide whether it may run again.
     pub reruns: RerunOptions,
-    /// Its task has an idempotency key, so its payload leaves out the details that may differ in a repeated request.
-    pub has_key: bool,
     /// Gets the CPU that its program wants.
     pub cpu_demand: CpuDemandReporter,
     /// Frees its slot while it waits for subtasks.

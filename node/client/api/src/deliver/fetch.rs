@@ -4,7 +4,6 @@
 use super::arrival::{FetchedContent, FetchedFile};
 use super::draft::{DownloadWriter, FileAttributes, TempDownload};
 use super::room::{ResultRoom, is_lack_of_room, with_room_hint};
-use super::same_files::join_additions;
 use crate::LocalNode;
 use crate::client::{TransferError, download};
 use crate::describe::input::is_below;
@@ -189,9 +188,6 @@ impl OutputFiles {
     ) -> Result<Vec<FetchedFile>, FilesError> {
         let mut room = ResultRoom::new(node, self.bytes());
         let mut all = self.download(node, router, &mut room).await.map_err(with_room_hint)?;
-        if let Some(details) = self.details.as_ref().filter(|details| !details.appended.is_empty()) {
-            join_additions(&mut all, &details.appended).map_err(with_room_hint)?;
-        }
         let holder = room.into_holder().map(Arc::new);
         all.iter_mut().for_each(|file| file.holder.clone_from(&holder));
 

@@ -4,19 +4,14 @@
 //!   Making both changes here would remove the only copy.
 //! - `log` and `twin` are hard links. `echo x >> log` leaves two results with a further line each. Adding the line for
 //!   both would add it twice.
-//! - The command had a copy for each of the two, and has appended a line to both. Each result lacks the line of the other.
 
 use super::FetchedFile;
 use super::draft::{TempDownload, directory_of};
 use super::fetch::{OutputFiles, device_path};
-use crate::error::FilesError;
-use crate::system::{FileId, hash_of, id_of};
+use crate::system::{FileId, id_of};
 use rc_node_base::disks::disk_names::folded;
-use rc_node_base::file_details::AppendedInput;
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 /// A file's name, with the id of its directory.
@@ -109,46 +104,4 @@ pub fn drop_repeated_results<R: Ord>(
         repeated.extend(names.iter().skip(1).map(|result| result.path.clone()));
     }
     results.retain(|result| !repeated.contains(&result.path));
-}
-
-/// Gives each copy of one local file the additions to all, in the order of the copies' dates. `appended` are the results to
-/// which their device has seen the command only append.
-pub(super) fn join_additions(results: &mut [FetchedFile], appended: &[AppendedInput]) -> Result<(), FilesError> {
-    let mut by_file = HashMap::<_, Vec<_>>::new();
-    for result in results.iter_mut().filter(|result| result.content.draft.is_some()) {
-        if let Some(input) = appended.iter().find(|input| input.path == result.name)
-            && let Some(id) = id_of(&result.path)
-        {
-            by_file.entry((id, input.sent_bytes)).or_default().push(result);
-        }
-    }
-
-    for ((_, sent_bytes), mut copies) in by_file.into_iter().filter(|(_, copies)| copies.len() > 1) {
-        copies.sort_by_key(|copy| copy.device_date_ns);
-        let drafts = Vec::from_iter(copies.iter().filter_map(|copy| Some(&*copy.content.draft.as_ref()?.path)));
-
-        let joined = join_drafts(&drafts, sent_bytes);
-        let blob = joined.map_err(|error| FilesError::file("write", copies[0].path.display(), &error))?;
-        for copy in copies {
-            copy.content.blob.clone_from(&blob);
-        }
-    }
-    Ok(())
-}
-
-/// Appends all additions to the first draft, and copies the whole to the others. Returns the hash of their content.
-fn join_drafts(drafts: &[&Path], sent_bytes: u64) -> io::Result<String> {
-    let (first, others) = drafts.split_first().ok_or(io::ErrorKind::NotFound)?;
-
-    let mut joined = File::options().append(true).open(first)?;
-    for other in others {
-        let mut addition = File::open(other)?;
-        addition.seek(SeekFrom::Start(sent_bytes))?;
-        io::copy(&mut addition, &mut joined)?;
-    }
-
-    for other in others {
-        io::copy(&mut File::open(first)?, &mut File::create(other)?)?;
-    }
-    hash_of(first)
 }

@@ -109,8 +109,8 @@ impl CommandSpec {
             let first = *first_paths.entry(id_of(path)?).or_insert(path);
             if first != path {
                 return Some(format!(
-                    "{} and {} are one file; with --idempotency-key, the command gets a copy for each name, and does \
-                     not find in one what it writes to the other",
+                    "{} and {} are one file; with --idempotency-key, the command gets a copy for each name, and equal \
+                     additions to both arrive once",
                     first.display(),
                     path.display()
                 ));

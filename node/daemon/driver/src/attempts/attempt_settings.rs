@@ -55,12 +55,7 @@ pub(crate) fn of(
         has_old_checkpoint: has_old_checkpoint(start, payload),
         has_old_layout,
     };
-    AttemptSettings {
-        scope,
-        reruns: rerun_options(start, capacity, view),
-        has_key: start.spec.idempotency_key.is_some(),
-        ..AttemptSettings::default()
-    }
+    AttemptSettings { scope, reruns: rerun_options(start, capacity, view), ..AttemptSettings::default() }
 }
 
 /// See [`AttemptScope::is_own_job`]. Any device submits the runs of schedules and the replicas of services.

@@ -460,7 +460,6 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         let view_mounts = inputs.view.clone().map(|view| view.mount_into_folder(&mut inputs));
 
-        let appends = inputs.watch_appends(ctx, &payload);
         let absent_disks = self.name_absent_disks(ctx, &payload, &[]);
         let kills = diagnosis::memory::SystemKills::now();
         let (ended, killed) = loop {
@@ -497,7 +496,6 @@ impl CommandHandler {
             }
         };
 
-        inputs.appended = appends.into_iter().flat_map(inputs::twins::AppendWatch::finish).collect();
         // Below sandbox level 2, a disk can be ejected while the command runs.
         self.name_absent_disks(ctx, &payload, &absent_disks);
 

@@ -132,8 +132,6 @@ pub(crate) struct WorkDirSnapshot {
     pub(crate) shared_mount: Option<SharedMount>,
     pub(crate) links: Vec<super::folder_copy::links::RestoredLink>,
     pub(super) copied_twins: super::twins::CopiedTwins,
-    /// Set when the command has ended.
-    pub(crate) appended: Vec<rc_node_base::file_details::AppendedInput>,
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
@@ -308,7 +306,6 @@ impl WorkDirSnapshot {
             shared_mount: None,
             links: Vec::new(),
             copied_twins: super::twins::CopiedTwins::default(),
-            appended: Vec::new(),
             stranded: Vec::new(),
             placeholders: None,
             witnesses: None,

@@ -4,12 +4,6 @@
 //! copy lacks the line of the other, and the results look like those of a command that has rewritten both. So a command
 //! that has extended two copies runs again with one file. If only that makes it fail, as it does `cp log twin`, it gets
 //! the copies back.
-//!
-//! A command may have only one run, and one with an idempotency key names no twins. The node then [watches](AppendWatch) the
-//! copies, and the client joins the additions that the node has seen.
-
-#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "twins/no_append_watch.rs")]
-mod append_watch;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,8 +14,6 @@ use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::{FileKind, FileStatus};
-
-pub(crate) use append_watch::AppendWatch;
 
 use super::files::WorkDirSnapshot;
 use super::lessons::may_run_again;
@@ -65,20 +57,6 @@ fn tail_at(path: &Path, end: u64) -> Option<Vec<u8>> {
     file.read_exact(&mut tail).ok().map(|()| tail)
 }
 
-fn may_run_with_links(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
-    // Android has no hard links.
-    !cfg!(target_os = "android") && may_run_again(ctx, payload)
-}
-
-/// The groups of inputs with equal contents. Twins are among them.
-fn equal_inputs(payload: &CheckedCommand) -> Vec<Vec<PathBuf>> {
-    let mut by_content = BTreeMap::<_, Vec<_>>::new();
-    for file in &payload.input_files {
-        by_content.entry(file.blob).or_default().push(file.path.clone());
-    }
-    by_content.into_values().filter(|paths| paths.len() > 1).collect()
-}
-
 impl CommandHandler {
     /// Takes the twins out of the payload if this attempt gets them as copies.
     pub(crate) fn take_copied_twins(&self, ctx: &TaskContext, payload: &mut CheckedCommand) -> Vec<(PathBuf, PathBuf)> {
@@ -112,7 +90,8 @@ impl CommandHandler {
             return Ok(());
         }
 
-        if has(TwinLesson::KeepCopies) || !may_run_with_links(ctx, payload) {
+        // Android has no hard links.
+        if has(TwinLesson::KeepCopies) || cfg!(target_os = "android") || !may_run_again(ctx, payload) {
             ctx.output(OutputStream::Stderr, COPIES_NOTICE.as_bytes());
             return Ok(());
         }
@@ -139,25 +118,9 @@ impl WorkDirSnapshot {
         }
     }
 
-    /// Begins to watch the copies that may be twins, unless a second run can link them. Call it right before the start.
-    pub(crate) fn watch_appends(&mut self, ctx: &TaskContext, payload: &CheckedCommand) -> Option<AppendWatch> {
-        let groups = if ctx.settings().has_key && !payload.output_globs.is_empty() {
-            equal_inputs(payload)
-        } else if self.copied_twins.0.is_empty() || may_run_with_links(ctx, payload) {
-            return None;
-        } else {
-            self.copied_twins.0.values().map(|group| group.names.clone()).collect()
-        };
-        AppendWatch::begin(self, groups)
-    }
-
-    /// Whether several copies of a file have grown, and the client cannot join their additions.
     fn has_extended_twins(&self) -> bool {
-        let is_joined = |path: &&PathBuf| self.appended.iter().any(|input| input.path.to_path() == **path);
-        self.copied_twins.0.values().any(|group| {
-            let extended = Vec::from_iter(group.names.iter().filter(|path| self.is_extended(path, group)));
-            extended.len() > 1 && !extended.iter().all(is_joined)
-        })
+        let extended = |group: &TwinGroup| group.names.iter().filter(|path| self.is_extended(path, group)).count();
+        self.copied_twins.0.values().any(|group| extended(group) > 1)
     }
 
     /// Whether an input is still the same file, and has further bytes after those that it had.

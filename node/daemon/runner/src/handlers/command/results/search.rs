@@ -73,7 +73,6 @@ pub(crate) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
         found = search_work(&root, inputs, globs)?;
     }
 
-    found.details.appended.clone_from(&inputs.appended);
     found.details.left_outside = dirs.is_nested().then(|| dirs.left_outside());
     let links = found.details.links.iter().filter(|link| !link.hard).take(NAMED_MAX - found.skipped.len());
     found.skipped.extend(links.map(|link| (format!("{} {SKIPPED_LINK}", link.path), SkipKind::Link)));
