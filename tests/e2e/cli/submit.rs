@@ -82,6 +82,8 @@ fn a_program_needs_no_dashes_and_finds_the_files_that_it_names() {
         ("exec attic -- uname", 127, "rc-node exec --only-devices attic -- uname"),
         ("submit thumbnail size=1 --wiat", 2, "`--wait`"),
         ("submit uname", 7, "no device has the task type uname"),
+        ("submit uname", 7, "run: rc-node submit --wait -- uname"),
+        ("submit job.sh", 7, "run: rc-node submit --wait ./job.sh"),
         ("submit -p a=1 -- uname", 7, "no device has the task type uname"),
     ] {
         let said = say(line, dir.path());

@@ -12,6 +12,7 @@ use clap::{Arg, Command};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;
 use rc_node_base::units::parse_duration;
+use rc_node_client::describe::software_lists::find_program;
 use rc_node_guess::words::typed::has_shell_syntax;
 use rc_scheduler::shell_word;
 use std::error::Error as _;
@@ -46,7 +47,7 @@ pub(super) fn of(error: &clap::Error, args: &[String]) -> Option<CliError> {
 
             let habit = || habits::advice(&line.verb_name, word).map(str::to_owned);
             let hint = || habit().or_else(|| mistyped(&line, word)).or_else(|| operand_habit(&line, word));
-            let known_word = || Some(CliError::usage(unknown(&line, word), hint()?));
+            let known_word = || Some(with_further_habits(unknown(&line, word), hint()?, &line, args, word));
             // After a program, a short flag is more likely its own than one of Slurm.
             if word.starts_with("--") || error.kind() == ErrorKind::InvalidSubcommand {
                 known_word().or_else(|| misplaced(error, &line, args))
@@ -101,6 +102,29 @@ fn unknown(line: &TypedLine<'_>, word: &str) -> String {
     }
 }
 
+/// The error about `word`, with a line of advice for each further habit, so that the next try can succeed.
+fn with_further_habits(what: String, mut hint: String, line: &TypedLine<'_>, args: &[String], word: &str) -> CliError {
+    // The words after a program are its own.
+    let is_program = |word: &str| Path::new(word).is_file() || find_program(word).is_some();
+    let mut own_words = args.iter().take_while(|arg| *arg != "--").skip_while(|arg| line.is_verb(arg)).peekable();
+
+    while let Some(arg) = own_words.next().filter(|arg| !is_program(arg)) {
+        let (name, value) = arg.split_once('=').unwrap_or((arg, own_words.peek().map_or("", |next| next.as_str())));
+        let is_foreign = !line.has_flag(name) || (["-o", "--output"].contains(&name) && is_file_name(value));
+        if let Some(advice) = habits::advice(&line.verb_name, name).filter(|_| is_foreign && name != word)
+            && !hint.contains(advice)
+        {
+            hint.push_str(&format!("\nfor {name}: {advice}"));
+        }
+    }
+    CliError::usage(what, hint)
+}
+
+/// Whether the value of `-o` is meant as a file, and not as a format.
+fn is_file_name(value: &str) -> bool {
+    value.contains(['.', '/', '%'])
+}
+
 fn operand_habit(line: &TypedLine<'_>, word: &str) -> Option<String> {
     if word.starts_with('-') { None } else { habits::advice(&line.verb_name, habits::OPERAND).map(str::to_owned) }
 }
@@ -134,7 +158,7 @@ fn misplaced(error: &clap::Error, line: &TypedLine<'_>, args: &[String]) -> Opti
 fn output_file(error: &clap::Error, line: &TypedLine<'_>) -> Option<CliError> {
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
     let value = error.get(ContextKind::InvalidValue)?.to_string();
-    if !flag.starts_with("--output") || !value.contains(['.', '/', '%']) {
+    if !flag.starts_with("--output") || !is_file_name(&value) {
         return None;
     }
     let hint = habits::advice(&line.verb_name, "--output")?;
@@ -273,6 +297,16 @@ mod tests {
         let word = said(&["--bandwidth", "fast"]).expect("it is no number");
         assert_eq!(word.what, "invalid value 'fast' for '--bandwidth <N>'");
         assert_eq!(said(&["submit", "--account", "lab"]), None, "no flag of ours does that");
+    }
+
+    #[test]
+    fn one_error_has_the_advice_for_all_habits_before_the_program() {
+        let hint = |line: &str| said(&Vec::from_iter(line.split(' '))).expect(line).hint;
+
+        let of_slurm = hint("submit --job-name=a --time=5 -p gpu -o out.txt --mem 1G sh -c true");
+        let further = Vec::from_iter(of_slurm.lines().filter_map(|line| line.strip_prefix("for ")?.split(':').next()));
+        assert_eq!(further, ["--time", "-o", "--mem"], "{of_slurm}");
+        assert!(hint("peers inspect pi --format json").contains("for inspect: `rc-node peers DEVICE`"));
     }
 
     #[test]

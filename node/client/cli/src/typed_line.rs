@@ -33,15 +33,28 @@ impl<'a> TypedLine<'a> {
         }
         line
     }
+
+    /// Whether a word is part of the verb's name.
+    pub(crate) fn is_verb(&self, word: &str) -> bool {
+        self.verb_name.split(' ').any(|part| part == word)
+    }
+
+    /// Whether the verb has this long or short flag.
+    pub(crate) fn has_flag(&self, word: &str) -> bool {
+        self.verb.get_arguments().any(|flag| is_named(flag, word))
+    }
+}
+
+fn is_named(flag: &Arg, word: &str) -> bool {
+    match word.strip_prefix("--") {
+        Some(long) => flag.get_long() == Some(long) || flag.get_all_aliases().unwrap_or_default().contains(&long),
+        None => flag.get_short().is_some_and(|short| word == format!("-{short}")),
+    }
 }
 
 /// Whether `word` is this flag, and its value is the following word.
 fn takes_next_word(flag: &Arg, word: &str) -> bool {
-    let is_named = match word.strip_prefix("--") {
-        Some(long) => flag.get_long() == Some(long) || flag.get_all_aliases().unwrap_or_default().contains(&long),
-        None => flag.get_short().is_some_and(|short| word == format!("-{short}")),
-    };
-    is_named && flag.get_action().takes_values() && !flag.is_require_equals_set()
+    is_named(flag, word) && flag.get_action().takes_values() && !flag.is_require_equals_set()
 }
 
 #[test]

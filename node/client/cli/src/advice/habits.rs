@@ -102,7 +102,7 @@ const HABITS: &[(&[&str], &str, &str)] = &[
     (&["ps"], "-n --last", "--limit N"),
     (&["ps", "jobs", "status"], "OPERAND -j --job", "`rc-node show ID` shows a task or a job, `rc-node peers DEVICE` a device"),
     (&["logs"], "--tail -n --lines -l", "`rc-node logs ID | tail -n 20` prints the last lines"),
-    (&["cancel"], "--all -a -A -u --user --me", "`rc-node cancel $(rc-node ps --status pending -o id)`, and the same with queued and running"),
+    (&["cancel"], "--all -a -A -u --user --me", "`for status in pending retrying queued assigned running; do rc-node ps --status $status -o id; done | xargs -r rc-node cancel`"),
     (&["stop"], OPERAND, "`stop` stops the node; `rc-node cancel ID` cancels a task"),
     (&["start", "restart"], OPERAND, "this command is for the node; `rc-node retry ID` retries a task"),
 

@@ -15,6 +15,18 @@ use std::path::Path;
 pub(crate) fn instead_of_type(typed: &str) -> String {
     match nearest(typed, BUILT_IN.iter().map(|known| known.name)) {
         Some(known) if !Path::new(typed).is_file() => format!("for the type {known}, run: rc-node submit {known}"),
+        _ if is_local_program(typed) => {
+            format!(
+                "for the file, with your options before it, run: rc-node submit --wait {}",
+                shell_word(&format!("./{typed}"))
+            )
+        }
+        _ if find_program(typed).is_some() => {
+            format!(
+                "for the program, with your options before the --, run: rc-node submit --wait -- {}",
+                shell_word(typed)
+            )
+        }
         _ => format!("for a program, with your options before the --, run: {}", as_command(&[typed.to_owned()])),
     }
 }
