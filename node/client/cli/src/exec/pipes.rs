@@ -40,27 +40,33 @@ pub(super) fn explaining_wait<T>(args: &ExecArgs, read: impl FnOnce() -> T) -> T
 /// Whether the command gets standard input without `-i`: with `--here`, a file of which nothing was read yet. A pipe may
 /// never end, and the rest of a file belongs to the loop that is reading it.
 pub(super) fn takes_input_file(args: &ExecArgs) -> bool {
-    lacks_input(args)
-        && system::stdin().is_ok_and(|mut file| {
-            file.metadata().is_ok_and(|about| about.is_file()) && file.stream_position().is_ok_and(|at| at == 0)
-        })
+    args.files.here && lacks_input(args) && system::stdin().is_ok_and(|mut file| is_unread_file(&mut file))
 }
 
-/// Says so if bytes wait in a pipe that the same command could have read here.
+fn is_unread_file(file: &mut std::fs::File) -> bool {
+    file.metadata().is_ok_and(|about| about.is_file()) && file.stream_position().is_ok_and(|at| at == 0)
+}
+
+/// Says so if bytes wait in a pipe or a file that the same command could have read here.
 #[cfg(unix)]
 pub(super) fn note_unread_input(args: &ExecArgs) {
     use std::os::unix::fs::FileTypeExt;
 
-    let has_bytes = |file: std::fs::File| {
-        file.metadata().is_ok_and(|about| about.file_type().is_fifo())
-            && rustix::io::ioctl_fionread(file).is_ok_and(|bytes| bytes > 0)
+    let Some(mut input) = lacks_input(args).then(system::stdin).and_then(Result::ok) else { return };
+    let source = if input.metadata().is_ok_and(|about| about.file_type().is_fifo()) {
+        "pipe"
+    } else if is_unread_file(&mut input) {
+        "file"
+    } else {
+        return;
     };
-    let is_unread = lacks_input(args) || args.is_queued && args.files.stdin.is_none();
-    if is_unread && system::stdin().is_ok_and(has_bytes) {
-        ProgressReporter::stderr().notice("rc-node: the command has not got the input in this pipe; -i passes it on");
+
+    if rustix::io::ioctl_fionread(input).is_ok_and(|bytes| bytes > 0) {
+        let notice = format!("rc-node: the command has not got the input in this {source}; -i passes it on");
+        ProgressReporter::stderr().notice(&notice);
     }
 }
 
 const fn lacks_input(args: &ExecArgs) -> bool {
-    args.files.here && args.files.stdin.is_none() && args.terminal_key.is_none()
+    args.files.stdin.is_none() && args.terminal_key.is_none()
 }
