@@ -42,6 +42,7 @@ pub struct DriverLoop {
     sources: EventSources,
     requests: mpsc::Receiver<DriverRequest>,
     requests_ended: bool,
+    network_ended: bool,
 }
 
 impl DriverLoop {
@@ -49,7 +50,7 @@ impl DriverLoop {
     pub fn new(driver: Driver, sources: EventSources, device: DeviceAccess) -> (Self, DriverHandle) {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let handle = DriverHandle::new(sender, &driver, device);
-        (Self { driver, sources, requests, requests_ended: false }, handle)
+        (Self { driver, sources, requests, requests_ended: false, network_ended: false }, handle)
     }
 
     /// Runs until it is told to stop or all handles are gone; then writes everything to disk and disconnects.
@@ -87,7 +88,7 @@ impl DriverLoop {
 
     /// Waits for one event or for the alarm.
     async fn handle_next(&mut self, alarm: &mut DeadlineTimer) {
-        let Self { driver, sources, requests, requests_ended } = self;
+        let Self { driver, sources, requests, requests_ended, network_ended } = self;
         tokio::select! {
             biased;
             Some(event) = sources.disk.recv() => driver.handle_disk(event),
@@ -97,10 +98,11 @@ impl DriverLoop {
             // Statements come before network events. If a peer has brought a revocation, the driver thus knows of it
             // before it handles any later message from that peer.
             Ok(()) = sources.statements.changed() => driver.statements_changed(),
-            event = sources.network.next() => match event {
+            event = sources.network.next(), if !*network_ended => match event {
                 Some(event) => driver.handle_network(event),
                 None => {
                     tracing::error!("the network stopped unexpectedly; stopping the node");
+                    *network_ended = true;
                     driver.begin_stop(None);
                 }
             },
