@@ -156,14 +156,17 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
     let place = Workplace::new(&trio.nodes[0]);
     let assert_fails = |client: &str, line: &str| {
         let said = run_without_fancy(&place, &programs, client, line);
-        assert!(said.code != 0 && said.err.contains("cannot find `fancy`"), "{client}\n{line}\n{said:?}");
+        assert!(
+            said.code != 0 && said.err.contains("the shell cannot find `") && said.err.contains("fancy`"),
+            "{client}\n{line}\n{said:?}"
+        );
     };
 
     for client in CLIENTS {
         for line in [
             "env fancy {} | sort > {.}.out",
             "timeout 9 fancy {} 2>/dev/null | tee {.}.out",
-            "echo begun; sleep 1; nice fancy {} > {.}.out; true",
+            "echo begun; sleep 1; nice fancy {} | sort | uniq > {.}.out",
         ] {
             assert_fails(client, line);
         }
@@ -172,7 +175,13 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
     // No reader of the line finds the program in these.
     place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@env fancy | sort > a.out\n' > Makefile");
     assert_fails(CLIENTS[2], "make -s");
-    for line in [r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#, "f=fan; env ${f}cy {} | sort > {.}.out"] {
+    for line in [
+        r#"awk 'BEGIN { system("fan" "cy | sort > a.out") }' {}; : {.}.out"#,
+        "f=fan; env ${f}cy {} | sort > {.}.out",
+        "p=/usr/bin/fancy; $p {} | sort > {.}.out",
+        "env /opt/none/fancy {} | sort > {.}.out",
+        "cat {} | ~/bin/fancy | sort > {.}.out",
+    ] {
         assert_fails(CLIENTS[0], line);
     }
 }
@@ -189,6 +198,7 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
             "env fancy {} | grep . > {.}.out || cp {} {.}.out",
             "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
             "env nowhere | cat {} - > {.}.out",
+            "mkdir /tmp/b; ln -s /bin/cat /tmp/b/fancy; PATH=$PATH:/tmp/b; fancy {} 2>/dev/null | cat > {.}.out",
         ] {
             let said = run_without_fancy(&place, &programs, client, line);
             let outcome = (said.code, &*said.out, said.err.contains("are empty"));
@@ -196,14 +206,18 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
         }
     }
 
-    // An empty file may be the right result. No stub sees what becomes of the output of an absolute path.
+    // An empty file may be the right result.
     for line in [
         "env fancy {}; touch {.}.out",
         "env fancy {} >/dev/null; touch {.}.out",
-        "version=$(env fancy {}); touch {.}.out",
+        "version=$(env fancy {} | head -n 1); touch {.}.out",
+        "env fancy {} > {.}.out || grep x {} > {.}.out || true",
+        "env fancy {} | grep . > {.}.out || grep x {} > {.}.out || true",
+        "(env fancy {}; grep x {}; true) | sort > {.}.out",
+        r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
         "f=fan; env ${f}cy {}; touch {.}.out",
-        "p=/usr/bin/fancy; $p {} | sort > {.}.out",
-        "env /opt/none/fancy {} | sort > {.}.out",
+        "env /opt/none/fancy {}; touch {.}.out",
+        "~/bin/fancy {}; touch {.}.out",
     ] {
         for client in &CLIENTS[..3] {
             let said = run_without_fancy(&place, &programs, client, line);
@@ -211,6 +225,17 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
             assert_eq!((said.code, warnings), (0, 1), "{client}\n{line}\n{said:?}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_that_fails_only_in_the_check_of_a_missing_program_succeeds() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let line = "f=fan; env ${f}cy; if eval comm${n}and -v ${f}cy >/dev/null; then exit 1; fi; touch {.}.out";
+
+    let said = run_without_fancy(&place, &programs, CLIENTS[3], line);
+    assert!(said.code == 0 && said.err.contains("repeated 2 attempts"), "{said:?}");
 }
 
 #[test]

@@ -496,6 +496,11 @@ impl CommandHandler {
             }
         };
 
+        #[cfg(target_os = "linux")]
+        if let Some(witnesses) = &mut inputs.witnesses {
+            witnesses.leave_home();
+        }
+
         // Below sandbox level 2, a disk can be ejected while the command runs.
         self.name_absent_disks(ctx, &payload, &absent_disks);
 

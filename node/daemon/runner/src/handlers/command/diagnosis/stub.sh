@@ -5,32 +5,62 @@ name=${0##*/}
 IFS=:
 set -f
 note=
+is_behind_stubs=false
 for entry in $PATH; do
-    case $entry in */.rc-node-missing) note=$entry ;; esac
+    # The command may have added a directory with the program itself.
+    if $is_behind_stubs && ! "${ends_attempt:?}" && [ -f "$entry/$name" ] && [ -x "$entry/$name" ] && ! [ "$entry/$name" -ef "$0" ]; then
+        exec "$entry/$name" "$@"
+    fi
+    case $entry in
+        */.rc-node-missing) note=$entry ;;
+        "${0%/*}") is_behind_stubs=true ;;
+    esac
 done
 set +f
+unset IFS
 
-# A pipeline gives the pipe to another program as its standard input. The reader of `$(…)` has it under another number.
-has_reader() {
-    for input in /proc/[0-9]*/fd/0; do
-        [ "$input" -ef /proc/$$/fd/1 ] && return
+# Whether no other process writes to the standard output. A script that shares it may still fill it, whereas `timeout` and
+# `xargs` only wait.
+is_only_writer() {
+    for output in /proc/[0-9]*/fd/1; do
+        process=${output%/fd/1}
+        if [ "$process" != /proc/$$ ] && [ "$output" -ef /proc/$$/fd/1 ] && read -r program <"$process/comm"; then
+            [ "$program" = timeout ] || [ "$program" = xargs ] || return
+        fi
     done
 }
 
-is_redirected() {
-    [ -f /dev/fd/1 ] && return
-    [ -p /dev/fd/1 ] || return
-    has_reader && return
+# Whether a pipe leads to a program that has an empty file open, directly or through further programs of a pipeline.
+leads_to_file() {
+    pipe=$1
+    for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
+        reader=
+        for input in /proc/[0-9]*/fd/0; do
+            if [ "$input" -ef "$pipe" ]; then reader=${input%/0}; fi
+        done
+        [ -n "$reader" ] || return
 
-    # The shell may not have started the next program yet. A loop around this stub waits only once.
-    [ ! -e "$note-outputs" ] && command -p sleep 0.2 2>/dev/null && has_reader
+        for file in "$reader"/*; do
+            if [ -f "$file" ] && [ ! -s "$file" ]; then return; fi
+        done
+        pipe=$reader/1
+        [ -p "$pipe" ] || return
+    done
+    false
+}
+
+feeds_file() {
+    [ -p /proc/$$/fd/1 ] && is_only_writer && leads_to_file /proc/$$/fd/1
 }
 
 if [ -n "$note" ]; then
     use=other
-    if is_redirected; then use=redirected; fi
+    # The shell may still be starting the pipeline. A loop around this stub waits for that only once.
+    if feeds_file || { [ -p /proc/$$/fd/1 ] && [ ! -e "$note-outputs" ] && command -p sleep 0.3 && feeds_file; }; then
+        use=feeds-file
+    fi 2>/dev/null
     echo "$name $use" >>"$note-outputs"
-    if "${ends_attempt:?}"; then echo "$name" >>"$note"; fi
+    if "$ends_attempt"; then echo "$name" >>"$note"; fi
 fi
 
 echo "sh: $name: not found" >&2

@@ -20,7 +20,7 @@ const SCRIPT_FILE: &str = ".stub";
 /// The note with the names of the placeholders that were started. The script finds its path in the `PATH`, because commands
 /// change `TMPDIR`.
 const STARTS_NOTE: &str = ".rc-node-missing";
-/// The note with a line such as `jq redirected` for each start of any stub.
+/// The note with a line such as `jq feeds-file` for each start of any stub.
 const OUTPUTS_NOTE: &str = ".rc-node-missing-outputs";
 const NOTE_BYTES_MAX: u64 = 1 << 20;
 /// Most directories of one kind that are kept for later commands.
@@ -39,10 +39,10 @@ pub(super) enum StubKind {
 /// What a command was going to do with the standard output of a missing program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum OutputUse {
-    /// Print it, discard it or capture it, as `$(…)` does.
+    /// Print it, discard it, test it, capture it as `$(…)` does, or mix it with other output.
     Other,
-    /// Write it to a file, or pipe it into another program.
-    Redirected,
+    /// Pass it through a pipeline into a file, as that pipeline's only input.
+    FeedsFile,
 }
 
 /// All that is needed to create a directory of stubs, besides their names.
@@ -164,11 +164,11 @@ pub(super) fn started_placeholders(tmp: &Path) -> Vec<String> {
     read_note(tmp, STARTS_NOTE).unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
-/// The stubs of any kind that such a command has started. A single redirection counts for all starts of a stub.
+/// The stubs of any kind that such a command has started. One start that feeds a file counts for all.
 pub(super) fn output_uses(tmp: &Path) -> BTreeMap<String, OutputUse> {
     let mut uses = BTreeMap::new();
     for (name, word) in read_note(tmp, OUTPUTS_NOTE).unwrap_or_default().lines().filter_map(|it| it.split_once(' ')) {
-        let seen = if word == "redirected" { OutputUse::Redirected } else { OutputUse::Other };
+        let seen = if word == "feeds-file" { OutputUse::FeedsFile } else { OutputUse::Other };
         let known = uses.entry(name.to_owned()).or_insert(seen);
         *known = seen.max(*known);
     }

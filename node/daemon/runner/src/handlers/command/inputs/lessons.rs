@@ -24,8 +24,14 @@ impl<Lesson> Default for TaskLessons<Lesson> {
     }
 }
 
+impl<Lesson: Clone> TaskLessons<Lesson> {
+    pub(crate) fn latest(&self, ctx: &TaskContext) -> Option<Lesson> {
+        locked(&self.0).iter().rfind(|(task, _)| task == ctx.task()).map(|(_, lesson)| lesson.clone())
+    }
+}
+
 impl<Lesson: PartialEq> TaskLessons<Lesson> {
-    pub(super) fn add(&self, ctx: &TaskContext, lesson: Lesson) {
+    pub(crate) fn add(&self, ctx: &TaskContext, lesson: Lesson) {
         let mut all = locked(&self.0);
         if all.len() == TASKS_MAX {
             all.pop_front();
@@ -45,10 +51,15 @@ pub(crate) fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool
 }
 
 impl CommandHandler {
-    /// The error with which an attempt ends so that its task runs again on this device.
-    pub(crate) fn run_again_here(&self, ctx: &TaskContext, why: String) -> TaskError {
+    /// The error with which an attempt ends so that its task runs again on this device, with its inputs at other places.
+    pub(super) fn run_again_here(&self, ctx: &TaskContext, why: String) -> TaskError {
+        self.run_again_with_notice(ctx, why, &stop_notice::about_mounts())
+    }
+
+    /// The same for any cause. The readers of the command's output get the `notice`.
+    pub(crate) fn run_again_with_notice(&self, ctx: &TaskContext, why: String, notice: &str) -> TaskError {
         if ctx.settings().reruns.is_single && !ctx.captured().0.bytes.is_empty() {
-            ctx.output(OutputStream::Stderr, stop_notice::about_mounts().as_bytes());
+            ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
         ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
         TaskError::task(why)

@@ -92,6 +92,9 @@ impl CommandHandler {
             }
         }
 
+        let witnesses = inputs.witnesses.iter().flat_map(|witnesses| witnesses.places(&self.shelter));
+        places.extend(witnesses.filter(|place| is_mounted && can_place(&place.path, &taken)));
+
         places.sort_by(|one, other| one.path.cmp(&other.path));
         Ok(places)
     }

@@ -121,6 +121,10 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
+        if code != 0 {
+            self.undo_failed_check(ctx)?;
+        }
+
         let globs = payload.output_globs.clone();
         let is_inline = payload.has_inline_outputs;
         if payload.beside.is_none()

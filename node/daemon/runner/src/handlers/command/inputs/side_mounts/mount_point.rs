@@ -47,7 +47,7 @@ impl MountPoint {
         Self::make(top, path, PointKind::File, user)
     }
 
-    pub(super) fn link(top: &Path, path: &Path, target: &Path, user: Option<TaskUser>) -> io::Result<Self> {
+    pub(crate) fn link(top: &Path, path: &Path, target: &Path, user: Option<TaskUser>) -> io::Result<Self> {
         Self::make(top, path, PointKind::Link(target.to_owned()), user)
     }
 
