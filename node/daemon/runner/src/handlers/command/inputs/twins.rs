@@ -3,7 +3,10 @@
 //! A command gets a copy for each, because gzip and others refuse a file with hard links. After `date | tee -a log twin`, each
 //! copy lacks the line of the other, and the results look like those of a command that has rewritten both. So a command
 //! that has extended two copies runs again with one file. If only that makes it fail, as it does `cp log twin`, it gets
-//! the copies back.
+//! the copies back. A command that may not run again gets its links while it runs, from the [`linker`].
+
+#[cfg(target_os = "linux")]
+pub(crate) mod linker;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,7 +26,7 @@ use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCau
 /// The name of a hard link in the work directory until it replaces a copy.
 const DRAFT: &str = ".rc-node-twin";
 const COPIES_NOTICE: &str = "rc-node: the command had a copy for each name of a file with hard links, and has extended several; \
-    equal additions arrive once\n";
+    equal additions arrive once; `exec --here` keeps the links\n";
 /// The length of the end of a file by which the node recognises that it was only extended.
 const TAIL_BYTES: u64 = 4_096;
 
@@ -65,6 +68,20 @@ impl CommandHandler {
             return Vec::new();
         }
         std::mem::take(&mut payload.twins)
+    }
+
+    /// The linker for a command whose twins cannot become links in a second run, if this device can watch it.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn twin_linker(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        inputs: &WorkDirSnapshot,
+    ) -> Option<linker::TwinLinker> {
+        if may_run_again(ctx, payload) || self.shelter.tier() != rc_node_sandbox::SandboxTier::Namespaces {
+            return None;
+        }
+        linker::TwinLinker::new(inputs).filter(|_| rc_node_sandbox::file_calls::can_watch(inputs.user.is_some()))
     }
 
     /// Fails if the command has to run again with hard links, or without them.
