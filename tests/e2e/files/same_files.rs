@@ -1,6 +1,8 @@
 //! A file is its device and inode, whichever hard link or mount point leads to it.
 
 use crate::files::kept_files::NodeWithWorkDir;
+use crate::trio::device;
+use rc_rig::shell::Workplace;
 
 /// Runs each script in a new directory in which `mount` has made `in` and `out` one folder with the file `a`.
 fn with_two_mount_points(mount: &str, scripts: &[(&str, &str)]) {
@@ -147,6 +149,66 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
     for (number, (script, printed)) in cases.iter().enumerate() {
         let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b; set -e");
         assert_eq!(desk.run(&format!("{prepare}; {script}; test a -ef b; cat a")), *printed, "{script}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_local_shell_does() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    let place = Workplace::new(&node);
+
+    let lines = [
+        "echo x | tee -a a b",
+        "for name in a b c; do wc -l < $name > /tmp/n; cat /tmp/n >> $name; done",
+        "echo 1 >> b; echo 2 >> a; echo 3 >> b",
+        "for name in a b; do grep -q x $name || echo x >> $name; done",
+        "for name in a b; do test -s $name || echo head >> $name; done",
+        "seq 0 1 | tee a b",
+        "truncate -s 10 a b",
+        "echo x >> a; echo x >> other",
+        "true >> a",
+    ];
+    let exec = |flags: &str| format!("rc-node exec {flags} --in a --in b --in c --in other --out '*' -- sh -c 'LINE'");
+    let clients = [
+        exec("--allow-network"),
+        exec("--allow-network") + "; rc-node result last --out .",
+        exec("--idempotency-key KEY"),
+        exec("--idempotency-key KEY --allow-network"),
+        "rc-node exec --here --idempotency-key KEY --allow-network -- sh -c 'LINE'".to_owned(),
+        "rc-node map --allow-network -N4 'LINE; : {}' a b c other".to_owned(),
+        // The command also has a watcher for `~/FOLDER`.
+        "HOME=${PWD%/*} rc-node map --here --allow-network -N4 'LINE; : {}' a b c other".to_owned(),
+    ];
+
+    for (number, line) in lines.iter().enumerate() {
+        let content = ["true", "echo 0"][number % 2];
+        let run = |name: &str, script: &str| {
+            let prepare = format!("mkdir {name}; cd {name}; {content} > a; ln a b; ln a c; cp a other; set -e");
+            place.ok(&format!("{prepare}; {{ {script}; }} >&2; test a -ef b -a a -ef c; tail a other; ls -A"))
+        };
+
+        let local = run(&format!("{number}-local"), &line.replace("/tmp/n", "../n"));
+        for (at, client) in clients.iter().enumerate() {
+            let name = format!("{number}-{at}");
+            let script = client.replace("KEY", &name).replace("LINE", line);
+            assert_eq!(run(&name, &script), local, "{script}");
+        }
+    }
+}
+
+#[test]
+fn a_key_finds_its_task_that_was_stored_without_the_links_between_its_inputs() {
+    let desk = NodeWithWorkDir::new();
+    for (key, flags) in [("plain", ""), ("private", ""), ("variable", "--env A=b")] {
+        let submit = format!("rc-node submit -o id --idempotency-key {key} {flags} --in a --in b --out '?' -- touch a");
+        let mode = if key == "private" { 600 } else { 644 };
+
+        let with_copies = desk.run(&format!("rm -f a b; echo 0 | tee a > b; chmod {mode} a b; {submit}"));
+        assert_eq!(desk.run(&format!("ln -f a b; {submit}")), with_copies, "{key}");
     }
 }
 

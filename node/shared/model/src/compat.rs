@@ -100,6 +100,11 @@ pub fn takes_env_blob(version: &str) -> bool {
     !is_before_0_3(version) && !["0.3.", "0.4.", "0.5."].iter().any(|release| version.starts_with(release))
 }
 
+/// Whether the client of this version names the twins among the inputs of a task with an idempotency key.
+pub fn names_keyed_twins(version: &str) -> bool {
+    takes_env_blob(version) && !version.starts_with("0.6.")
+}
+
 /// Whether this version can offer the software of its device, for `--with local`.
 pub fn offers_views(version: &str) -> bool {
     takes_env_blob(version) && !version.starts_with("0.6.")

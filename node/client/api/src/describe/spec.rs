@@ -3,7 +3,7 @@
 use super::guess::{InputNaming, named_directories};
 use super::input::without_data;
 use super::input::{InputSource, NamedInput, resolved};
-use super::sent::{find_twins, list_files};
+use super::sent::{SentFile, find_twins, list_files};
 use crate::error::FilesError;
 use crate::prepare::{InputKey, InputStager};
 use crate::system::path_bytes;
@@ -373,17 +373,31 @@ impl CommandSpec {
         payload.data.set(entries);
     }
 
+    fn sent_with_twins(&self, stager: &InputStager) -> (Vec<SentFile>, Vec<FileLink>) {
+        let mut sent: Vec<_> =
+            self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        let local = self.ins.iter().zip(&mut sent).filter_map(|(input, sent)| Some((input.source.path()?, sent)));
+        let may_return = local.filter(|(path, sent)| !self.outs.is_empty() && sent.has_name_of(path));
+        let twins = find_twins(may_return.collect());
+        (sent, twins)
+    }
+
+    /// Names the twins in the filled payload of a single task with an idempotency key. The node keeps the id of such a task if
+    /// an earlier release may have stored it without them. It does not do so for a job, and cannot change a payload with secrets.
+    pub fn add_twins_to_keyed(&self, stager: &InputStager, payload: &mut CommandPayload<'_>) {
+        let (_, twins) = self.sent_with_twins(stager);
+        if !twins.is_empty() && payload.secrets.is_unset() {
+            payload.set_details(&InputDetails { twins, ..payload.details() });
+        }
+    }
+
     /// Writes the patterns of the results, the inputs, and the directories that the command needs.
     fn fill_files(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         if !self.outs.is_empty() {
             payload.out.set(self.outs.clone());
         }
 
-        let mut sent: Vec<_> =
-            self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
-        let local = self.ins.iter().zip(&mut sent).filter_map(|(input, sent)| Some((input.source.path()?, sent)));
-        let may_return = local.filter(|(path, sent)| !self.outs.is_empty() && sent.has_name_of(path));
-        let twins = find_twins(may_return.collect());
+        let (sent, twins) = self.sent_with_twins(stager);
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
         if let Some(folder) = self.folder_input() {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();

@@ -102,15 +102,15 @@ impl CommandSpec {
         unsent
     }
 
-    /// The notice for two inputs that are one file. A request with a key cannot tell the device, or its id would change.
+    /// The notice for two inputs that are one file. A request with a key cannot always tell the device, or its id would change.
     fn twin_notice(&self) -> Option<String> {
         let mut first_paths = HashMap::new();
         for path in self.ins.iter().filter_map(|input| input.source.path()).filter(|path| path.is_file()) {
             let first = *first_paths.entry(id_of(path)?).or_insert(path);
             if first != path {
                 return Some(format!(
-                    "{} and {} are one file; with --idempotency-key, the command gets a copy for each name, and equal \
-                     additions to both arrive once",
+                    "{} and {} are one file; with --idempotency-key, equal additions to both arrive once in a batch, \
+                     with a secret, or beside a device before 0.7.0; `exec --here` keeps the links",
                     first.display(),
                     path.display()
                 ));

@@ -224,6 +224,9 @@ impl CommandFiles {
     /// See [`CommandSpec::fill`].
     pub(crate) fn fill(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         self.spec.fill(&self.stager, payload, is_keyed);
+        if is_keyed {
+            self.spec.add_twins_to_keyed(&self.stager, payload);
+        }
         if self.prepared.is_some_and(|prepared| prepared.has_inline_results) {
             payload.inline_out.set(true);
         }

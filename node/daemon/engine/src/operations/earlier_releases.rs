@@ -5,6 +5,7 @@
 //! - The first release (0.1.0+fd43b88) gives a default timeout to a task that has none.
 //! - Both releases before 0.2.0 store a flow without barriers. A barrier is a task that does nothing. It stands between
 //!   many tasks and the many that wait for them, and replaces their *direct* dependencies.
+//! - Releases before 0.7.0 store a command without its *twins*, the inputs that are hard links of one file.
 //!
 //! An earlier form is used if the cluster already has the task in that form, or has a member that would use it.
 //!
@@ -52,6 +53,8 @@ pub(crate) struct OldMembers {
     pub(crate) first_release: bool,
     /// Some member runs a release before 0.2.0.
     without_barriers: bool,
+    /// Some member runs a release before 0.7.0.
+    without_twins: bool,
 }
 
 impl OldMembers {
@@ -61,6 +64,7 @@ impl OldMembers {
         Self {
             first_release: versions().any(compat::adds_timeout),
             without_barriers: !versions().all(compat::has_barriers),
+            without_twins: !versions().all(compat::names_keyed_twins),
         }
     }
 
@@ -217,16 +221,53 @@ async fn is_found_before<N: NodeApi>(cluster: &ClusterOperations<N>, id: Option<
     matches!(timeout_at(deadline, cluster.node().task(id)).await, Ok(Ok(_)))
 }
 
+/// A command with a key as releases before 0.7.0 store it. `None` if it has no twins.
+fn without_twins(task: &NewTask) -> Option<NewTask> {
+    if task.spec.idempotency_key.is_none() || task.spec.task_type != CommandPayload::TASK_TYPE {
+        return None;
+    }
+
+    let mut payload = CommandPayload::decode(&task.payload);
+    if payload.details().twins.is_empty() {
+        return None;
+    }
+    payload.remove_twins();
+    Some(NewTask { payload: payload.encode().get().as_bytes().to_vec().into(), ..task.clone() })
+}
+
+/// Whether a task with twins has to take its form without them.
+async fn needs_old_form<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    task: &NewTask,
+    old_form: &NewTask,
+    without_timeout: bool,
+) -> bool {
+    let is_stored = async |form: &NewTask| {
+        let is_flow = false;
+        let mut forms = as_first_release(std::slice::from_ref(form), &[without_timeout], is_flow);
+        forms.push(form.clone());
+        exist(cluster, forms).await.contains(&true)
+    };
+    if OldMembers::of(cluster).await.without_twins { !is_stored(task).await } else { is_stored(old_form).await }
+}
+
 /// Chooses the form of each task that is not part of a batch. `without_timeout` tells for each task whether its request
 /// left the timeout to the default.
 pub(crate) async fn choose_forms<N: NodeApi>(
     cluster: &ClusterOperations<N>,
-    tasks: Vec<NewTask>,
+    mut tasks: Vec<NewTask>,
     mut without_timeout: Vec<bool>,
 ) -> Vec<NewTask> {
     // The form only matters for a task with a key.
     for (without_timeout, task) in without_timeout.iter_mut().zip(&tasks) {
         *without_timeout &= task.spec.idempotency_key.is_some();
+    }
+    for (task, without_timeout) in tasks.iter_mut().zip(&without_timeout) {
+        if let Some(old_form) = without_twins(task)
+            && needs_old_form(cluster, task, &old_form, *without_timeout).await
+        {
+            *task = old_form;
+        }
     }
     if !without_timeout.contains(&true) {
         return tasks;
