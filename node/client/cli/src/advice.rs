@@ -111,11 +111,24 @@ fn with_further_habits(what: String, mut hint: String, line: &TypedLine<'_>, arg
     while let Some(arg) = own_words.next().filter(|arg| !is_program(arg)) {
         let (name, value) = arg.split_once('=').unwrap_or((arg, own_words.peek().map_or("", |next| next.as_str())));
         let is_foreign = !line.has_flag(name) || (["-o", "--output"].contains(&name) && is_file_name(value));
-        if let Some(advice) = habits::advice(&line.verb_name, name).filter(|_| is_foreign && name != word)
+        if is_foreign
+            && name != word
+            && let Some(advice) = habits::advice(&line.verb_name, name)
             && !hint.contains(advice)
         {
             hint.push_str(&format!("\nfor {name}: {advice}"));
         }
+    }
+
+    if let [.., before, last] = args
+        && line.verb_name == "submit"
+        && before != "--"
+        && !last.contains('/')
+        && own_words.peek().is_none()
+        && is_program(last)
+    {
+        let spelling = if find_program(last).is_some() { format!("-- {last}") } else { format!("./{last}") };
+        hint.push_str(&format!("\nfor {last}: write {spelling}, because a word alone is a task type"));
     }
     CliError::usage(what, hint)
 }
@@ -306,6 +319,9 @@ mod tests {
         let of_slurm = hint("submit --job-name=a --time=5 -p gpu -o out.txt --mem 1G sh -c true");
         let further = Vec::from_iter(of_slurm.lines().filter_map(|line| line.strip_prefix("for ")?.split(':').next()));
         assert_eq!(further, ["--time", "-o", "--mem"], "{of_slurm}");
+        assert!(hint("submit --nodelist=pi sh").ends_with("write -- sh, because a word alone is a task type"));
+        assert!(hint("submit -J a Cargo.toml").contains("write ./Cargo.toml,"));
+        assert!(!hint("submit -J a cat Cargo.toml").contains("task type"));
         assert!(hint("peers inspect pi --format json").contains("for inspect: `rc-node peers DEVICE`"));
     }
 
