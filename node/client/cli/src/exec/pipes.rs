@@ -50,7 +50,13 @@ fn is_unread_file(file: &mut std::fs::File) -> bool {
 /// Says so if bytes wait in a pipe or a file that the same command could have read here.
 #[cfg(unix)]
 pub(super) fn note_unread_input(args: &ExecArgs) {
+    use std::io::IsTerminal;
     use std::os::unix::fs::FileTypeExt;
+
+    // The input may belong to a loop around a plain `exec`, whose script captures the error output.
+    if !args.files.here && !args.is_queued && !std::io::stderr().is_terminal() {
+        return;
+    }
 
     let Some(mut input) = lacks_input(args).then(system::stdin).and_then(Result::ok) else { return };
     let source = if input.metadata().is_ok_and(|about| about.file_type().is_fifo()) {
