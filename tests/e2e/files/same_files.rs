@@ -201,6 +201,19 @@ fn a_command_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_loc
 }
 
 #[test]
+fn a_command_with_a_grant_replaces_the_target_of_a_symbolic_link_after_appending_to_it() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
+    node.start();
+
+    let script = "mkdir logs; echo 1 > logs/a; ln -s logs/a latest; ln -s logs current; set -e
+        rc-node map --allow-network -N2 'echo x >> {1}; sed -i s/1/2/ {1}; gzip -k {1}; : {2}' logs/a latest
+        rc-node map --allow-network -N2 'echo y >> {1}; sed -i s/2/3/ {1}; : {2}' logs/a current/a
+        cat latest; zcat logs/a.gz";
+    assert_eq!(Workplace::new(&node).ok(script), "3\nx\ny\n2\nx\n");
+}
+
+#[test]
 fn a_key_finds_its_task_that_was_stored_without_the_links_between_its_inputs() {
     let desk = NodeWithWorkDir::new();
     for (key, flags) in [("plain", ""), ("private", ""), ("variable", "--env A=b")] {

@@ -78,10 +78,14 @@ impl CommandHandler {
         payload: &CheckedCommand,
         inputs: &WorkDirSnapshot,
     ) -> Option<linker::TwinLinker> {
-        if may_run_again(ctx, payload) || self.shelter.tier() != rc_node_sandbox::SandboxTier::Namespaces {
-            return None;
-        }
-        linker::TwinLinker::new(inputs).filter(|_| rc_node_sandbox::file_calls::can_watch(inputs.user.is_some()))
+        use rc_node_sandbox::{SandboxTier, file_calls};
+
+        // After `date >> log; sed -i 1d log`, a symbolic link leads to the new file, and a hard link to the old one.
+        let has_twins = !inputs.copied_twins.0.is_empty() && payload.are_twins_hard_links;
+        let is_needed = has_twins && !may_run_again(ctx, payload);
+        let can_watch =
+            || self.shelter.tier() == SandboxTier::Namespaces && file_calls::can_watch(inputs.user.is_some());
+        if is_needed && can_watch() { linker::TwinLinker::new(inputs) } else { None }
     }
 
     /// Fails if the command has to run again with hard links, or without them.

@@ -43,11 +43,8 @@ struct AppendWatcher {
 }
 
 impl TwinLinker {
-    /// `None` if the command has no copied twins.
-    pub(crate) fn new(inputs: &WorkDirSnapshot) -> Option<Self> {
-        if inputs.copied_twins.0.is_empty() {
-            return None;
-        }
+    /// `None` if the work directory cannot be opened.
+    pub(super) fn new(inputs: &WorkDirSnapshot) -> Option<Self> {
         let work = OpenDirectory::open(&inputs.dirs.work).ok()?;
 
         let copy = |path: &PathBuf| {
