@@ -181,6 +181,7 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
         "p=/usr/bin/fancy; $p {} | sort > {.}.out",
         "env /opt/none/fancy {} | sort > {.}.out",
         "cat {} | ~/bin/fancy | sort > {.}.out",
+        "bash -c '~/bin/fancy $0 | sort > $1' {} {.}.out",
     ] {
         assert_fails(CLIENTS[0], line);
     }
@@ -213,6 +214,10 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
         "version=$(env fancy {} | head -n 1); touch {.}.out",
         "env fancy {} > {.}.out || grep x {} > {.}.out || true",
         "env fancy {} | grep . > {.}.out || grep x {} > {.}.out || true",
+        "for tool in ~/bin/fancy grep; do $tool x {} | sort > {.}.out; test -s {.}.out && break; done; true",
+        "~/bin/fancy {}; test -e ~/bin/fancy || touch {.}.out",
+        "env fancy {} | cat 2> {.}.out",
+        "exec 3> {.}.out; env fancy {} | cat",
         "(env fancy {}; grep x {}; true) | sort > {.}.out",
         r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
         "f=fan; env ${f}cy {}; touch {.}.out",

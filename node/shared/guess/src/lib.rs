@@ -26,7 +26,7 @@
 //! | [`words::map_line`] | the line lists a directory, or writes to `~` or `/tmp` | which files `map` sends and expects back; notices | `map-home`, `map-tmp` |
 //! | [`words::paths`] | the command names a path | that an absolute path of an input is rewritten, that an input is shared; hints | `base-abs` |
 //! | [`words::program_intent`] | `mkdir`, `cp` or `git clone` is about to create a path | that `~/FOLDER` is unmounted first | `home-made-folder`, `home-copied`, `home-cloned` |
-//! | [`words::programs`] | the command starts a program, certainly or perhaps | its device, and which of the user's programs go along | `pair-awaits-program`, `pair-unused-branch`, `added-no-software` |
+//! | [`words::programs`] | the command starts a program, certainly or perhaps | its device, which of the user's programs go along, and which missing ones a stub observes | `pair-awaits-program`, `pair-unused-branch`, `added-no-software` |
 //! | [`words::programs`] | the command starts `timeout` or `kill` | that a kill is only suspected to be the device's | `pair-own-timeout` |
 //! | [`words::python`] | the command starts Python with these arguments | whether the active environment goes along | `editable-project` |
 //! | [`words::typed`] | one word is a line for the shell; a file needs an interpreter | that `submit` adds `sh -c` or an interpreter; hints | - |

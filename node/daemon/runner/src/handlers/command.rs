@@ -129,7 +129,7 @@ pub struct CommandHandler {
     path: OsString,
     programs: Arc<crate::programs::ProgramSurvey>,
     placeholders: Arc<diagnosis::placeholders::PlaceholderStore>,
-    witnesses: Arc<diagnosis::unstarted::WitnessStore>,
+    witnesses: Arc<diagnosis::witnesses::WitnessStore>,
     #[cfg(unix)]
     additions: Arc<inputs::added_software::AdditionLessons>,
     #[cfg(unix)]

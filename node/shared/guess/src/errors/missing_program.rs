@@ -21,6 +21,13 @@ pub fn reported_by_env(line: &str) -> Option<&str> {
     (env.rsplit('/').next() == Some("env") && !program.contains(['\\', '\r'])).then_some(program)
 }
 
+/// The absolute path that bash has not found. It may be a program, or the file of a redirection.
+pub fn path_reported_by_bash(line: &str) -> Option<&str> {
+    let (before, path) = line.strip_suffix(": No such file or directory")?.rsplit_once(": ")?;
+    let (_, number) = before.rsplit_once(": line ")?;
+    (number.parse::<u32>().is_ok() && path.starts_with('/')).then_some(path)
+}
+
 /// The program that a line of a shell's error output names as missing.
 pub fn reported(line: &str) -> Option<&str> {
     if let Some((_, program)) = line.split_once(": command not found: ") {

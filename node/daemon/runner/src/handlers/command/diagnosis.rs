@@ -11,3 +11,4 @@ mod stubs;
 pub(super) mod surroundings;
 pub(super) mod unequipped;
 pub(super) mod unstarted;
+pub(super) mod witnesses;

@@ -30,7 +30,13 @@ is_only_writer() {
     done
 }
 
-# Whether a pipe leads to a program that has an empty file open, directly or through further programs of a pipeline.
+is_inherited() {
+    for own in "/proc/$$/fd"/*; do
+        [ "$own" -ef "$1" ] && return
+    done
+}
+
+# Whether a pipe leads to a program that has an empty file open for its output, directly or through further programs.
 leads_to_file() {
     pipe=$1
     for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
@@ -41,7 +47,7 @@ leads_to_file() {
         [ -n "$reader" ] || return
 
         for file in "$reader"/*; do
-            if [ -f "$file" ] && [ ! -s "$file" ]; then return; fi
+            if [ -f "$file" ] && [ ! -s "$file" ] && [ "$file" != "$reader/2" ] && ! is_inherited "$file"; then return; fi
         done
         pipe=$reader/1
         [ -p "$pipe" ] || return
@@ -60,6 +66,8 @@ if [ -n "$note" ]; then
         use=feeds-file
     fi 2>/dev/null
     echo "$name $use" >>"$note-outputs"
+    # A file that the command writes after this stub must get a later date than the note.
+    if [ $use = feeds-file ]; then command -p sleep 0.05 2>/dev/null; fi
     if "$ends_attempt"; then echo "$name" >>"$note"; fi
 fi
 

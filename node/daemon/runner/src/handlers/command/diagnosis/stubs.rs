@@ -1,12 +1,13 @@
 //! Directories of *stubs*: scripts with the names of programs that this device lacks. A stub notes what it sees in the
 //! command's temporary directory, and fails as a shell would. [`placeholders`](super::placeholders) and
-//! [`unstarted`](super::unstarted) decide which stubs a command gets, and what follows from their notes.
+//! [`witnesses`](super::witnesses) are the two kinds.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsString;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use rc_node_base::locks::locked;
 use rc_node_sandbox::directory::OpenDirectory;
@@ -36,7 +37,7 @@ pub(super) enum StubKind {
     Witness,
 }
 
-/// What a command was going to do with the standard output of a missing program.
+/// The use that a command was going to make of the standard output of a missing program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum OutputUse {
     /// Print it, discard it, test it, capture it as `$(…)` does, or mix it with other output.
@@ -173,6 +174,11 @@ pub(super) fn output_uses(tmp: &Path) -> BTreeMap<String, OutputUse> {
         *known = seen.max(*known);
     }
     uses
+}
+
+/// The time at which such a command has last started a stub, by the clock for files.
+pub(super) fn last_start(tmp: &Path) -> Option<SystemTime> {
+    tmp.join(OUTPUTS_NOTE).symlink_metadata().and_then(|note| note.modified()).ok()
 }
 
 /// The command controls the file, so no link is followed.

@@ -137,7 +137,7 @@ pub(crate) struct WorkDirSnapshot {
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
-    pub(crate) witnesses: Option<crate::handlers::command::diagnosis::unstarted::CommandWitnesses>,
+    pub(crate) witnesses: Option<crate::handlers::command::diagnosis::witnesses::CommandWitnesses>,
     /// Files that the command has not touched are no outputs.
     pub(crate) skips_unchanged: bool,
     pub(crate) borrowed: BorrowedInputs,

@@ -122,7 +122,7 @@ impl CommandHandler {
         }
 
         if code != 0 {
-            self.undo_failed_check(ctx)?;
+            self.discard_check(ctx)?;
         }
 
         let globs = payload.output_globs.clone();
