@@ -61,8 +61,8 @@ impl ShutdownState {
     }
 
     /// The time at which the driver has to look at the stop again. A lingering one waits for the end of an attempt.
-    pub(crate) fn wake(&self) -> Option<MonoTime> {
-        self.deadline.filter(|_| !self.is_lingering)
+    pub(crate) const fn wake(&self) -> Option<MonoTime> {
+        if self.is_lingering { None } else { self.deadline }
     }
 
     /// Answers the callers although the driver goes on.
