@@ -23,6 +23,8 @@ offline=(env)
 [ $EUID -ne 0 ] || offline=(.ci/offline)
 clippy=(cargo clippy --target-dir "$CARGO_TARGET_DIR/lints")
 for_others=(env RC_CROSS_PROFILE=dev CARGO_TARGET_DIR="$CARGO_TARGET_DIR/cross")
+# huggingface_hub fails with an OverflowError if a machine sets this to more than 24 days.
+export HF_HUB_ETAG_TIMEOUT=600
 
 # step NAME COMMAND…: a failure is explained at the end of the run. The part goes on.
 step() {
