@@ -154,7 +154,7 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
 
 #[test]
 #[ignore = "needs sandbox level 2"]
-fn a_command_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_local_shell_does() {
+fn a_command_also_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_local_shell_does() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
     node.start();
@@ -171,9 +171,14 @@ fn a_command_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_loc
         "truncate -s 10 a b",
         "echo x >> a; echo x >> other",
         "true >> a",
+        "echo x >> a; cat b > other; echo y >> a; cat c >> other",
+        "echo x >> a; ls > /dev/null; echo new > a",
+        "echo x >> a; echo y | dd of=a conv=notrunc status=none",
+        "date +x | tee -a a b; /bin/echo y >> c",
     ];
     let exec = |flags: &str| format!("rc-node exec {flags} --in a --in b --in c --in other --out '*' -- sh -c 'LINE'");
     let clients = [
+        exec(""),
         exec("--allow-network"),
         exec("--allow-network") + "; rc-node result last --out .",
         exec("--idempotency-key KEY"),
@@ -197,6 +202,34 @@ fn a_command_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_loc
             let script = client.replace("KEY", &name).replace("LINE", line);
             assert_eq!(run(&name, &script), local, "{script}");
         }
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_program_that_refuses_hard_links_gets_copies_after_an_append_with_a_grant() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    let place = Workplace::new(&node);
+
+    let cases = [
+        ("echo x >> a; gzip a", "zcat a.gz; cat b", "0 x 0 x"),
+        ("date +x >> a; gzip -k a b", "zcat a.gz b.gz; cat a b", "0 x 0 x 0 x 0 x"),
+        (
+            "for n in 1 2; do echo $n >> b; gzip -c a > $n.gz; gzip -kf b; done",
+            "zcat 1.gz 2.gz; cat a",
+            "0 1 0 1 2 0 1 2",
+        ),
+        ("echo x >> a; cp a b", "cat a b", "0 x 0 x"),
+        ("echo x >> a; echo y > a; gzip -k b", "zcat b.gz; cat a b", "y y y"),
+        ("echo x >> a; sed -i s/0/1/ a", "cat a b", "1 x 0 x"),
+    ];
+    for (number, (line, show, expected)) in cases.iter().enumerate() {
+        let exec = format!("rc-node exec --allow-network --in a --in b --out '*' -- sh -ec '{line}'");
+        let printed = place.ok(&format!("set -e; mkdir {number}; cd {number}; echo 0 > a; ln a b; {exec}; {show}"));
+        assert_eq!(Vec::from_iter(printed.lines()).join(" "), *expected, "{line}");
     }
 }
 
@@ -232,6 +265,7 @@ fn a_program_that_refuses_hard_links_gets_copies() {
         "rc-node map -N2 'gzip {}' a b",
         "rc-node map -N2 'chmod 600 {}; gzip -k {}; true' a b",
         "rc-node exec --in a --in b --out a --out b --out '*.gz' -- gzip -k a b",
+        "rc-node map -N2 'true >> a; true >> b; gzip -k {}' a b",
     ];
     for (number, script) in cases.iter().enumerate() {
         let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b");
