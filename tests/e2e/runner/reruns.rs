@@ -9,7 +9,8 @@ use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
 use serde_json::{Value, json};
 
-/// `cellar` runs no commands. The directory has the programs of `attic`, and below `mine` those of its user alone.
+/// `cellar` runs no commands. The directory has the programs of `attic`, and below `mine` those of its user alone. It is
+/// also that user's home.
 fn unequal() -> (Trio, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for (file, text) in [("bin/rare", "echo rare \"$@\""), ("mine/fancy", "echo fancy")] {
@@ -21,7 +22,10 @@ fn unequal() -> (Trio, tempfile::TempDir) {
 
     let trio = Trio::start_with(&["--max-concurrent-tasks", "1"], |node| {
         let own = match node.name.as_str() {
-            "attic" => format!("--software={}/bin", dir.path().display()),
+            "attic" => {
+                node.variables.push(("HOME", dir.path().display().to_string().leak()));
+                format!("--software={}/bin", dir.path().display())
+            }
             "barn" => "--speed=400".to_owned(),
             _ => return,
         };
@@ -143,8 +147,9 @@ const CLIENTS: [&str; 4] = [
     "exec --here --only-device barn -- sh -c \"$(sed 's/{}/a.in/g; s/{[.]}/a/g' line)\"",
 ];
 
-/// Runs a line from a shell that has `fancy`, and prints its result `a.out`.
+/// Runs a line from a shell that has `fancy`, and prints its result `a.out`. `OUTSIDE` stands for that program's directory.
 fn run_without_fancy(place: &Workplace, programs: &tempfile::TempDir, client: &str, line: &str) -> CliOutput {
+    let line = line.replace("OUTSIDE", &format!("{}/mine", programs.path().display()));
     place.ok(&format!("rm -f a.out; echo 1 > a.in; cat > line <<'END'\n{line}\nEND"));
     place.run(&format!("PATH=$PATH:{}/mine rc-node {client} && cat a.out", programs.path().display()))
 }
@@ -178,10 +183,10 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
     for line in [
         r#"awk 'BEGIN { system("fan" "cy | sort > a.out") }' {}; : {.}.out"#,
         "f=fan; env ${f}cy {} | sort > {.}.out",
-        "p=/usr/bin/fancy; $p {} | sort > {.}.out",
-        "env /opt/none/fancy {} | sort > {.}.out",
-        "cat {} | ~/bin/fancy | sort > {.}.out",
-        "bash -c '~/bin/fancy $0 | sort > $1' {} {.}.out",
+        "p=OUTSIDE/fancy; $p {} | sort > {.}.out",
+        "env OUTSIDE/fancy {} | sort > {.}.out",
+        "cat {} | ~/mine/fancy | sort > {.}.out",
+        "bash -c '~/mine/fancy $0 | sort > $1' {} {.}.out",
     ] {
         assert_fails(CLIENTS[0], line);
     }
@@ -200,6 +205,8 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
             "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
             "env nowhere | cat {} - > {.}.out",
             "mkdir /tmp/b; ln -s /bin/cat /tmp/b/fancy; PATH=$PATH:/tmp/b; fancy {} 2>/dev/null | cat > {.}.out",
+            // An installer does its work only if it does not find the program.
+            "mkdir /tmp/b; PATH=/tmp/b:$PATH; eval comm${n}and -v fancy >&2 || ln -s /bin/cat /tmp/b/fancy; fancy {} > {.}.out",
         ] {
             let said = run_without_fancy(&place, &programs, client, line);
             let outcome = (said.code, &*said.out, said.err.contains("are empty"));
@@ -214,15 +221,15 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
         "version=$(env fancy {} | head -n 1); touch {.}.out",
         "env fancy {} > {.}.out || grep x {} > {.}.out || true",
         "env fancy {} | grep . > {.}.out || grep x {} > {.}.out || true",
-        "for tool in ~/bin/fancy grep; do $tool x {} | sort > {.}.out; test -s {.}.out && break; done; true",
-        "~/bin/fancy {}; test -e ~/bin/fancy || touch {.}.out",
+        "for tool in ~/mine/fancy grep; do $tool x {} | sort > {.}.out; test -s {.}.out && break; done; true",
+        "~/mine/fancy {}; test -e ~/mine/fancy || touch {.}.out",
         "env fancy {} | cat 2> {.}.out",
         "exec 3> {.}.out; env fancy {} | cat",
         "(env fancy {}; grep x {}; true) | sort > {.}.out",
         r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
         "f=fan; env ${f}cy {}; touch {.}.out",
-        "env /opt/none/fancy {}; touch {.}.out",
-        "~/bin/fancy {}; touch {.}.out",
+        "env OUTSIDE/fancy {}; touch {.}.out",
+        "~/mine/fancy {}; touch {.}.out",
     ] {
         for client in &CLIENTS[..3] {
             let said = run_without_fancy(&place, &programs, client, line);
@@ -230,6 +237,48 @@ fn a_command_that_does_without_a_missing_program_succeeds() {
             assert_eq!((said.code, warnings), (0, 1), "{client}\n{line}\n{said:?}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_path_that_the_user_lacks_too_gives_the_result_of_the_users_shell() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+
+    for client in CLIENTS {
+        for line in
+            ["~/mine/absent | tee {.}.out", "~/bin/fancy | tee {.}.out", "env /opt/none/fancy {} | sort > {.}.out"]
+        {
+            let said = run_without_fancy(&place, &programs, client, line);
+            let outcome = (said.code, &*said.out, said.err.contains("are empty"));
+            assert_eq!(outcome, (0, "", false), "{client}\n{line}\n{said:?}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
+    let (trio, programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let without_files =
+        ["exec -- sh -c \"$(cat line)\"; touch a.out", "exec --allow-network -- sh -c \"$(cat line)\"; touch a.out"];
+
+    for client in CLIENTS.into_iter().chain(without_files) {
+        for line in [
+            "fancy 2>/dev/null | wc -l > {.}.out",
+            "echo begun; sleep 1; env fancy 2>/dev/null | wc -l > {.}.out",
+            "echo 1 > {.}.log; env fancy 2>/dev/null | sort > {.}.out",
+        ] {
+            let said = run_without_fancy(&place, &programs, client, line);
+            assert!(said.err.contains("`fancy`"), "{client}\n{line}\n{said:?}");
+        }
+    }
+
+    let path = format!("PATH=$PATH:{}/mine", programs.path().display());
+    let said = place.run(&format!("{path} rc-node map --allow-network 'fancy {{}} 2>/dev/null | wc -l' ::: $(seq 9)"));
+    let notices = said.err.matches("lacks `fancy`").count();
+    assert!(said.code == 0 && (1..=2).contains(&notices), "once for each device: {said:?}");
 }
 
 #[test]

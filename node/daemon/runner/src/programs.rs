@@ -4,6 +4,7 @@
 //! Older versions close the stream.
 
 mod modules;
+mod paths;
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -213,6 +214,16 @@ impl ProgramSurvey {
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
     }
 
+    /// Whether the user of any device has a program at this path, which is absolute or starts with `~/`. An older device
+    /// denies that.
+    pub(crate) async fn has_user_path(&self, device: DeviceId, path: &str) -> bool {
+        let name = paths::name_for(path);
+        if self.device() == Some(device) {
+            return tokio::task::spawn_blocking(move || paths::is_found(&name)).await.unwrap_or_default();
+        }
+        !self.found_on(device, &[&name]).await.is_empty()
+    }
+
     fn note_answer(&self, device: DeviceId, asked: &[impl AsRef<str>], found: &[String]) {
         let mut answers = locked(&self.answers);
         if answers.len() > ANSWERS_MAX {
@@ -315,10 +326,17 @@ impl ProgramSurvey {
     }
 
     /// Answers which of some names this device has. The kind of the request was already read.
-    pub async fn serve(self: Arc<Self>, peer: DeviceId, stream: Box<dyn PeerStream>) {
+    pub async fn serve(self: Arc<Self>, peer: DeviceId, stream: Box<dyn PeerStream>, is_guest: bool) {
         let answer = |mut names: Vec<String>| async move {
             names.truncate(NAMES_MAX);
-            self.found_here(names).await
+            let mut of_user = Vec::from_iter(names.extract_if(.., |name| paths::is_path(name)));
+            let mut found = self.found_here(names).await?;
+
+            if !is_guest && !of_user.is_empty() {
+                let look = move || Vec::from_iter(of_user.extract_if(.., |name| paths::is_found(name)));
+                found.extend(tokio::task::spawn_blocking(look).await?);
+            }
+            Ok(found)
         };
         PROTOCOL.serve(peer, stream, answer).await;
     }

@@ -72,7 +72,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             rc_node_workdirs::serve(subsystems.commands.kept, may_read, Box::new(stream)).await;
         }
         Some(StreamKind::Terminal) => subsystems.commands.terminals.serve(Box::new(stream)).await,
-        Some(StreamKind::Programs) => subsystems.commands.programs.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Programs) => subsystems.commands.programs.serve(device, Box::new(stream), is_guest()).await,
         Some(StreamKind::ProgramList) => {
             subsystems.commands.programs.serve_list(device, Box::new(stream), is_guest()).await
         }

@@ -441,9 +441,9 @@ impl CommandHandler {
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
 
-            let witnesses = Box::pin(self.witnesses(ctx, &payload, &inputs, |name| environment.has(name)));
-            inputs.witnesses =
-                ctx.cancel_token().run_until_cancelled(witnesses).await.ok_or_else(TaskError::stopped)?;
+            let lacked = Box::pin(self.lacked_programs(ctx, &payload, &inputs, |name| environment.has(name)));
+            inputs.lacked = ctx.cancel_token().run_until_cancelled(lacked).await.ok_or_else(TaskError::stopped)?;
+            inputs.witnesses = Box::pin(self.witnesses(ctx, &payload, &inputs)).await;
         } else if environment.system().is_some() {
             inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }
@@ -503,7 +503,7 @@ impl CommandHandler {
 
         #[cfg(target_os = "linux")]
         if let Some(witnesses) = &mut inputs.witnesses {
-            witnesses.leave_home();
+            witnesses.remove_links();
         }
         #[cfg(target_os = "linux")]
         if let Some(linker) = inputs.twin_linker.take() {

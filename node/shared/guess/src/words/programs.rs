@@ -35,6 +35,8 @@ pub struct ShellNeeds {
     pub scripts: BTreeSet<String>,
     /// Error output is redirected somewhere, and with it the reports of the shell.
     pub hides_errors: bool,
+    /// A line may change the `PATH`, and so bring programs of its own.
+    pub sets_path: bool,
 }
 
 impl ShellNeeds {
@@ -109,6 +111,7 @@ impl ShellNeeds {
 
     fn add_line(&mut self, text: &str, depth: usize, certainty: StartCertainty) {
         self.hides_errors |= ["2>", "&>", "|&"].iter().any(|operator| text.contains(operator));
+        self.sets_path |= sets_path(text);
         let functions = text.rsplit("()").skip(1).filter_map(|before| before.split_whitespace().next_back());
         self.functions.extend(functions.map(str::to_owned));
 

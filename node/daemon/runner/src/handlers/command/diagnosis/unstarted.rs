@@ -98,6 +98,29 @@ impl CommandHandler {
         Ok(())
     }
 
+    /// Names the programs that a successful command has lacked, once for a job, unless the user learns that in another way.
+    pub(crate) fn tell_of_silenced_programs(
+        &self,
+        ctx: &TaskContext,
+        inputs: &WorkDirSnapshot,
+        result: &mut CommandResult,
+    ) {
+        let job = ctx.settings().reruns.job;
+        for name in &inputs.lacked.names {
+            let witnesses = inputs.witnesses.as_ref().filter(|witnesses| witnesses.has(name));
+            let is_unstarted = witnesses.is_some_and(|it| !it.started(&inputs.dirs.tmp).contains_key(name));
+
+            let stderr = &result.output.stderr;
+            let is_reported = reported_programs(stderr).any(|it| it == name) || stderr.contains(&format!("`{name}`"));
+            // The notice about a repeated attempt names the program of its placeholder.
+            let is_told = is_reported || self.placeholders.missed_by(job).contains(name);
+
+            if !is_unstarted && !is_told && self.witnesses.is_first_notice(job, name) {
+                add_notice(ctx, &format!("this device lacks `{name}`, so the command may have run without it"), result);
+            }
+        }
+    }
+
     /// Whether a command may run again with a witness for this program.
     fn may_check(
         &self,
@@ -131,12 +154,13 @@ impl CommandHandler {
 
 /// The result names the program, so that the client can start the command again with it.
 fn warn_of_empty_files(ctx: &TaskContext, program: &str, result: &mut CommandResult) {
-    let warning = format!(
-        "rc-node: the command's files are empty, and it has not found `{program}`; \
-         if it needs that program, add --with local, or its package\n"
-    );
-    ctx.output(OutputStream::Stderr, warning.as_bytes());
-    result.output.stderr.push_str(&warning);
-
+    add_notice(ctx, &format!("the command's files are empty, and it has not found `{program}`"), result);
     result.output.missing = Some(MissingSoftware::Program(file_name(program).to_owned()));
+}
+
+/// Ends the error output with a fact about a missing program, and with advice.
+fn add_notice(ctx: &TaskContext, fact: &str, result: &mut CommandResult) {
+    let notice = format!("rc-node: {fact}; if it needs that program, add --with local, or its package\n");
+    ctx.output(OutputStream::Stderr, notice.as_bytes());
+    result.output.stderr.push_str(&notice);
 }

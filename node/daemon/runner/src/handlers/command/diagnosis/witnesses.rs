@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex};
 
 use rc_node_base::locks::locked;
 use rc_node_base::system::programs::is_listed_name;
+#[cfg(target_os = "linux")]
+use rc_node_guess::words::programs::SHARED_TMP;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{AccessPolicy, PlacedPath, ProgramSpec, Sandbox};
@@ -26,15 +28,17 @@ use crate::handlers::command::inputs::side_mounts::MountPoint;
 
 /// Most pairs of a job and a program that are remembered.
 const FINDINGS_MAX: usize = 256;
+/// Most paths of one command that its submitter is asked for.
+const PATHS_MAX: usize = 16;
 
 /// The witnesses of one command.
 pub(crate) struct CommandWitnesses {
     dir: Arc<StubDir>,
     /// The programs as the command starts them: by name, or by an absolute path.
     programs: BTreeSet<String>,
-    /// The witnesses in the command's home directory.
+    /// The witnesses in the command's own directories.
     #[cfg(target_os = "linux")]
-    home_links: Vec<MountPoint>,
+    links: Vec<MountPoint>,
 }
 
 /// The directories of witnesses on this device, and the findings of all stubs.
@@ -43,6 +47,8 @@ pub(crate) struct WitnessStore {
     dirs: StubDirs,
     /// The latest first.
     findings: Mutex<VecDeque<ProgramFinding>>,
+    /// The jobs that have had a notice, each with its program; the latest first.
+    notices: Mutex<VecDeque<(u64, String)>>,
     pub(super) lessons: TaskLessons<WitnessLesson>,
 }
 
@@ -92,20 +98,22 @@ impl CommandWitnesses {
         paths.map(move |path| PlacedPath::new(dir_seen.join(file_name(path)), path.into(), false).optional())
     }
 
-    /// Links the witnesses whose paths are in the home directory, where nothing can be mounted.
+    /// Links the witnesses whose paths are in the command's home or temporary directory, where nothing can be mounted.
     #[cfg(target_os = "linux")]
-    fn link_into_home(&mut self, inputs: &WorkDirSnapshot, sandbox: &Sandbox, home_seen: &Path) {
+    fn make_links(&mut self, inputs: &WorkDirSnapshot, sandbox: &Sandbox, home_seen: &Path) {
+        let own_dirs = [(&inputs.home_dir, home_seen), (&inputs.dirs.tmp, Path::new(SHARED_TMP))];
         let link = |place: PlacedPath| {
-            MountPoint::link(&inputs.home_dir, place.path.strip_prefix(home_seen).ok()?, &place.source, inputs.user)
-                .ok()
+            let (dir, below) =
+                own_dirs.iter().find_map(|(dir, seen)| Some((dir, place.path.strip_prefix(seen).ok()?)))?;
+            MountPoint::link(dir, below, &place.source, inputs.user).ok()
         };
-        self.home_links = self.places(sandbox).filter_map(link).collect();
+        self.links = self.places(sandbox).filter_map(link).collect();
     }
 
     /// Removes the links, which would be taken for files of the command.
     #[cfg(target_os = "linux")]
-    pub(crate) fn leave_home(&mut self) {
-        self.home_links.clear();
+    pub(crate) fn remove_links(&mut self) {
+        self.links.clear();
     }
 }
 
@@ -125,6 +133,17 @@ impl WitnessStore {
             }
         }
         findings.truncate(FINDINGS_MAX);
+    }
+
+    /// Whether no command of this job has had a notice about this program yet. From now on, one has.
+    pub(super) fn is_first_notice(&self, job: u64, program: &str) -> bool {
+        let mut notices = locked(&self.notices);
+        let is_first = !notices.iter().any(|(of, name)| *of == job && name == program);
+        if is_first {
+            notices.push_front((job, program.to_owned()));
+            notices.truncate(FINDINGS_MAX);
+        }
+        is_first
     }
 
     /// Whether the commands of a job have started a stub for this program, and none has fed a file with it.
@@ -158,30 +177,44 @@ pub(super) fn may_get_witnesses(command: &CheckedCommand, inputs: &WorkDirSnapsh
     cfg!(unix) && !command.output_globs.is_empty() && inputs.dirs.is_nested()
 }
 
+/// The programs of the user's shell that a command certainly starts, and this device lacks.
+#[derive(Default)]
+pub(crate) struct LackedPrograms {
+    pub(super) names: BTreeSet<String>,
+    /// The command may install them in a directory of its own `PATH`, unless it finds them.
+    may_be_installed: bool,
+}
+
 impl CommandHandler {
+    /// Leaves out the programs that have done no harm in an earlier command of the job.
+    pub(crate) async fn lacked_programs(
+        &self,
+        ctx: &TaskContext,
+        command: &CheckedCommand,
+        inputs: &WorkDirSnapshot,
+        has_software: impl Fn(&str) -> bool,
+    ) -> LackedPrograms {
+        let needs = unequipped::certain_needs(command, inputs);
+        let mut names = BTreeSet::from_iter(needs.started().filter(|it| is_listed_name(it)).map(str::to_owned));
+        // The start of a missing main program fails anyway.
+        names.retain(|name| *name != command.argv[0] && !has_software(name));
+        // A stub takes a moment to see that it feeds no file, so it does that only once for a job.
+        names.retain(|name| !self.witnesses.is_harmless(ctx.settings().reruns.job, name));
+
+        let may_be_installed = needs.sets_path || command.env.iter().any(|(name, _)| name == "PATH");
+        LackedPrograms { names: self.only_users_programs(ctx, inputs, names).await, may_be_installed }
+    }
+
     /// The witnesses for a command, if it needs any.
     pub(crate) async fn witnesses(
         &self,
         ctx: &TaskContext,
         command: &CheckedCommand,
         inputs: &WorkDirSnapshot,
-        has_software: impl Fn(&str) -> bool,
     ) -> Option<CommandWitnesses> {
-        if !may_get_witnesses(command, inputs) {
-            return None;
-        }
-
-        let job = ctx.settings().reruns.job;
-        let needs = unequipped::certain_needs(command, inputs);
-        let mut candidates = BTreeSet::from_iter(needs.started().filter(|it| is_listed_name(it)).map(str::to_owned));
-        // The start of a missing main program fails anyway.
-        candidates.retain(|name| *name != command.argv[0] && !has_software(name));
-        // A stub takes a moment to see that it feeds no file, so it does that only once for a job.
-        candidates.retain(|name| !self.witnesses.is_harmless(job, name));
-        candidates.extend(self.witnesses.checked_program(ctx));
-
-        let programs = self.only_users_programs(ctx, inputs, candidates).await;
-        if programs.is_empty() {
+        let lacked = inputs.lacked.names.iter().filter(|_| !inputs.lacked.may_be_installed).cloned();
+        let programs = BTreeSet::from_iter(lacked.chain(self.witnesses.checked_program(ctx)));
+        if programs.is_empty() || !may_get_witnesses(command, inputs) {
             return None;
         }
 
@@ -191,35 +224,39 @@ impl CommandHandler {
 
         #[cfg(target_os = "linux")]
         {
-            let mut witnesses = CommandWitnesses { dir, programs, home_links: Vec::new() };
-            witnesses.link_into_home(inputs, &self.shelter, &self.dirs_seen(&inputs.dirs).home);
+            let mut witnesses = CommandWitnesses { dir, programs, links: Vec::new() };
+            witnesses.make_links(inputs, &self.shelter, &self.dirs_seen(&inputs.dirs).home);
             Some(witnesses)
         }
         #[cfg(not(target_os = "linux"))]
         Some(CommandWitnesses { dir, programs })
     }
 
-    /// The programs among these that the user has, and this device lacks. The submitter's device lists only names. A path in the
-    /// home directory counts without that, because the user's home stays behind.
+    /// The programs among these that the user's shell finds: by name, if this device lacks them, or at their paths.
     pub(super) async fn only_users_programs(
         &self,
         ctx: &TaskContext,
         inputs: &WorkDirSnapshot,
-        mut programs: BTreeSet<String>,
+        programs: BTreeSet<String>,
     ) -> BTreeSet<String> {
         let reruns = &ctx.settings().reruns;
-        let home = self.dirs_seen(&inputs.dirs).home;
-        let is_at_home = |program: &str| inputs.dirs.is_nested() && Path::new(program).starts_with(&home);
-
-        programs.retain(|program| is_at_home(program) || !self.programs.has(file_name(program)));
-        if programs.is_empty() {
-            return programs;
-        }
         let Some(submitter) = reruns.submitter else { return BTreeSet::new() };
+        let (paths, mut found): (BTreeSet<_>, BTreeSet<_>) = programs.into_iter().partition(|it| it.starts_with('/'));
 
-        let list = self.programs.list_of(submitter, reruns.job, true).await;
-        let is_listed = |name: &str| list.of_commands.contains(name) || list.of_shell.contains(name);
-        programs.retain(|program| is_at_home(program) || is_listed(file_name(program)));
-        programs
+        found.retain(|program| !self.programs.has(file_name(program)));
+        if !found.is_empty() {
+            let list = self.programs.list_of(submitter, reruns.job, true).await;
+            found.retain(|it| list.of_commands.contains(file_name(it)) || list.of_shell.contains(file_name(it)));
+        }
+
+        let home = self.dirs_seen(&inputs.dirs).home;
+        for path in paths.into_iter().take(PATHS_MAX) {
+            let below_home = Path::new(&path).strip_prefix(&home).ok().filter(|_| inputs.dirs.is_nested());
+            let typed = below_home.map_or_else(|| path.clone(), |below| format!("~/{}", below.display()));
+            if self.programs.has_user_path(submitter, &typed).await {
+                found.insert(path);
+            }
+        }
+        found
     }
 }

@@ -137,6 +137,7 @@ pub(crate) struct WorkDirSnapshot {
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
+    pub(crate) lacked: crate::handlers::command::diagnosis::witnesses::LackedPrograms,
     pub(crate) witnesses: Option<crate::handlers::command::diagnosis::witnesses::CommandWitnesses>,
     /// Files that the command has not touched are no outputs.
     pub(crate) skips_unchanged: bool,
@@ -312,6 +313,7 @@ impl WorkDirSnapshot {
             twin_linker: None,
             stranded: Vec::new(),
             placeholders: None,
+            lacked: Default::default(),
             witnesses: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),

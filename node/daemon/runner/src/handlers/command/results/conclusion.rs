@@ -168,6 +168,7 @@ impl CommandHandler {
             }
             if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
                 self.check_empty_files(ctx, &payload, &inputs, &mut result).await?;
+                self.tell_of_silenced_programs(ctx, &inputs, &mut result);
             }
             return Ok(result.to_value());
         };
