@@ -306,6 +306,8 @@ impl Net {
 impl Drop for Net {
     fn drop(&mut self) {
         for name in (0..self.hosts).map(|host| self.host(host)).chain([self.switch()]) {
+            // A process in the background would outlive its test.
+            signal_all(&name, Signal::KILL);
             // A setup that failed half-way made only some of them.
             let _ = Command::new("ip").args(["netns", "delete", &name]).output();
         }
