@@ -172,6 +172,7 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
             "env fancy {} | sort > {.}.out",
             "timeout 9 fancy {} 2>/dev/null | tee {.}.out",
             "echo begun; sleep 1; nice fancy {} | sort | uniq > {.}.out",
+            "export PYTHONPATH=.; env fancy {} 2>/dev/null | sort > {.}.out",
         ] {
             assert_fails(client, line);
         }
@@ -273,6 +274,15 @@ fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
             let said = run_without_fancy(&place, &programs, client, line);
             assert!(said.err.contains("`fancy`"), "{client}\n{line}\n{said:?}");
         }
+    }
+
+    for line in [
+        "test -f absent || exit 0; fancy",
+        "fancy 2>&1; true",
+        "mkdir /tmp/b; ln -s /bin/true /tmp/b/fancy; PATH=/tmp/b:$PATH; fancy 2>/dev/null",
+    ] {
+        let said = run_without_fancy(&place, &programs, without_files[1], line);
+        assert!(said.code == 0 && !said.err.contains("lacks"), "{line}\n{said:?}");
     }
 
     let path = format!("PATH=$PATH:{}/mine", programs.path().display());

@@ -35,7 +35,7 @@ pub struct ShellNeeds {
     pub scripts: BTreeSet<String>,
     /// Error output is redirected somewhere, and with it the reports of the shell.
     pub hides_errors: bool,
-    /// A line may change the `PATH`, and so bring programs of its own.
+    /// A line assigns the `PATH`, or includes a script that may do so.
     pub sets_path: bool,
 }
 
@@ -111,7 +111,6 @@ impl ShellNeeds {
 
     fn add_line(&mut self, text: &str, depth: usize, certainty: StartCertainty) {
         self.hides_errors |= ["2>", "&>", "|&"].iter().any(|operator| text.contains(operator));
-        self.sets_path |= sets_path(text);
         let functions = text.rsplit("()").skip(1).filter_map(|before| before.split_whitespace().next_back());
         self.functions.extend(functions.map(str::to_owned));
 
@@ -120,6 +119,7 @@ impl ShellNeeds {
         let mut values = Vec::new();
         for word in &line.words {
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
+            self.sets_path |= start.starts_with("PATH=");
             let value = start.rsplit('=').next().unwrap_or_default();
             self.programs.extend(Path::new(value).starts_with(SHARED_TMP).then(|| SHARED_TMP.to_owned()));
             if depth < DEPTH_MAX && commands.get(&word.command).is_some_and(|words| words[..] == ["trap"]) {
@@ -149,6 +149,7 @@ impl ShellNeeds {
             }
             ["function", name, ..] => return self.functions.extend([(*name).to_owned()]),
             ["." | "source", script, ..] => {
+                self.sets_path = true;
                 self.scripts.insert(file_name(script).to_owned());
                 return self.add_start(format!("./{script}"), certainty.min(StartCertainty::Started));
             }

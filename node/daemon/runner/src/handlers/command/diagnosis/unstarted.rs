@@ -107,15 +107,18 @@ impl CommandHandler {
     ) {
         let job = ctx.settings().reruns.job;
         for name in &inputs.lacked.names {
-            let witnesses = inputs.witnesses.as_ref().filter(|witnesses| witnesses.has(name));
-            let is_unstarted = witnesses.is_some_and(|it| !it.started(&inputs.dirs.tmp).contains_key(name));
+            let may_be_started = match &inputs.witnesses {
+                Some(witnesses) if witnesses.has(name) => witnesses.started(&inputs.dirs.tmp).contains_key(name),
+                _ => inputs.lacked.may_fail_unseen,
+            };
 
-            let stderr = &result.output.stderr;
-            let is_reported = reported_programs(stderr).any(|it| it == name) || stderr.contains(&format!("`{name}`"));
+            let names_it =
+                |text: &str| reported_programs(text).any(|it| it == name) || text.contains(&format!("`{name}`"));
+            let is_reported = names_it(&result.output.stderr) || names_it(&result.output.stdout);
             // The notice about a repeated attempt names the program of its placeholder.
             let is_told = is_reported || self.placeholders.missed_by(job).contains(name);
 
-            if !is_unstarted && !is_told && self.witnesses.is_first_notice(job, name) {
+            if may_be_started && !is_told && self.witnesses.is_first_notice(job, name) {
                 add_notice(ctx, &format!("this device lacks `{name}`, so the command may have run without it"), result);
             }
         }

@@ -181,12 +181,13 @@ pub(super) fn may_get_witnesses(command: &CheckedCommand, inputs: &WorkDirSnapsh
 #[derive(Default)]
 pub(crate) struct LackedPrograms {
     pub(super) names: BTreeSet<String>,
-    /// The command may install them in a directory of its own `PATH`, unless it finds them.
-    may_be_installed: bool,
+    /// The command redirects its error output somewhere.
+    pub(super) may_fail_unseen: bool,
 }
 
 impl CommandHandler {
-    /// Leaves out the programs that have done no harm in an earlier command of the job.
+    /// Leaves out the programs that have done no harm in an earlier command of the job. A command with a `PATH` of its own
+    /// has none: it may bring its programs, or install those that it does not find.
     pub(crate) async fn lacked_programs(
         &self,
         ctx: &TaskContext,
@@ -195,14 +196,20 @@ impl CommandHandler {
         has_software: impl Fn(&str) -> bool,
     ) -> LackedPrograms {
         let needs = unequipped::certain_needs(command, inputs);
+        if needs.sets_path || command.env.iter().any(|(name, _)| name == "PATH") {
+            return LackedPrograms::default();
+        }
+
         let mut names = BTreeSet::from_iter(needs.started().filter(|it| is_listed_name(it)).map(str::to_owned));
         // The start of a missing main program fails anyway.
         names.retain(|name| *name != command.argv[0] && !has_software(name));
         // A stub takes a moment to see that it feeds no file, so it does that only once for a job.
         names.retain(|name| !self.witnesses.is_harmless(ctx.settings().reruns.job, name));
 
-        let may_be_installed = needs.sets_path || command.env.iter().any(|(name, _)| name == "PATH");
-        LackedPrograms { names: self.only_users_programs(ctx, inputs, names).await, may_be_installed }
+        LackedPrograms {
+            names: self.only_users_programs(ctx, inputs, names).await,
+            may_fail_unseen: needs.hides_errors,
+        }
     }
 
     /// The witnesses for a command, if it needs any.
@@ -212,7 +219,7 @@ impl CommandHandler {
         command: &CheckedCommand,
         inputs: &WorkDirSnapshot,
     ) -> Option<CommandWitnesses> {
-        let lacked = inputs.lacked.names.iter().filter(|_| !inputs.lacked.may_be_installed).cloned();
+        let lacked = inputs.lacked.names.iter().cloned();
         let programs = BTreeSet::from_iter(lacked.chain(self.witnesses.checked_program(ctx)));
         if programs.is_empty() || !may_get_witnesses(command, inputs) {
             return None;
