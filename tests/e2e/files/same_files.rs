@@ -141,6 +141,7 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
         (exec("--out '?' --idempotency-key k", "seq 0 1 >a; seq 0 1 >b"), "0 1"),
         (exec("--out '?'", "for name in a b; do grep -q x $name || echo x >>$name; done"), "0 x"),
         (exec("--out a --out b", "echo x | tee -a a >&2; cp a b"), "0 x"),
+        (exec("--out a --out b", "cat a >>b"), "0 0"),
         (exec("--out a --out b", "sort b >a; sort a >b"), "0"),
         (exec("--out a --out b", "touch a b; gzip -k a"), "0"),
         (exec("--out a --out b", "date +%N | tee a b") + " >out; cmp out a; echo 0 >a", "0"),
@@ -153,40 +154,30 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
 }
 
 #[test]
-#[ignore = "needs sandbox level 2"]
-fn a_command_also_with_a_grant_or_a_key_changes_a_file_through_several_names_as_a_local_shell_does() {
+fn a_command_with_a_key_or_its_directory_changes_a_file_through_several_names_as_a_local_shell_does() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
     node.start();
-    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
     let place = Workplace::new(&node);
 
     let lines = [
         "echo x | tee -a a b",
-        "for name in a b c; do wc -l < $name > /tmp/n; cat /tmp/n >> $name; done",
+        "for name in a b c; do n=$(wc -l < $name); echo $n >> $name; done",
         "echo 1 >> b; echo 2 >> a; echo 3 >> b",
         "for name in a b; do grep -q x $name || echo x >> $name; done",
         "for name in a b; do test -s $name || echo head >> $name; done",
         "seq 0 1 | tee a b",
         "truncate -s 10 a b",
         "echo x >> a; echo x >> other",
+        "echo x >> a; touch a b; echo y >> a; sort -r -o a a",
         "true >> a",
-        "echo x >> a; cat b > other; echo y >> a; cat c >> other",
-        "echo x >> a; ls > /dev/null; echo new > a",
-        "echo x >> a; echo y | dd of=a conv=notrunc status=none",
-        "date +x | tee -a a b; /bin/echo y >> c",
     ];
-    let exec = |flags: &str| format!("rc-node exec {flags} --in a --in b --in c --in other --out '*' -- sh -c 'LINE'");
+    let keyed = "rc-node exec --idempotency-key KEY --in a --in b --in c --in other --out '*' -- sh -c 'LINE'";
     let clients = [
-        exec(""),
-        exec("--allow-network"),
-        exec("--allow-network") + "; rc-node result last --out .",
-        exec("--idempotency-key KEY"),
-        exec("--idempotency-key KEY --allow-network"),
+        keyed.to_owned(),
+        format!("{keyed}; rc-node result last --out ."),
+        "rc-node exec --here --allow-network -- sh -c 'LINE'".to_owned(),
         "rc-node exec --here --idempotency-key KEY --allow-network -- sh -c 'LINE'".to_owned(),
-        "rc-node map --allow-network -N4 'LINE; : {}' a b c other".to_owned(),
-        // The command also has a watcher for `~/FOLDER`.
-        "HOME=${PWD%/*} rc-node map --here --allow-network -N4 'LINE; : {}' a b c other".to_owned(),
     ];
 
     for (number, line) in lines.iter().enumerate() {
@@ -196,7 +187,7 @@ fn a_command_also_with_a_grant_or_a_key_changes_a_file_through_several_names_as_
             place.ok(&format!("{prepare}; {{ {script}; }} >&2; test a -ef b -a a -ef c; tail a other; ls -A"))
         };
 
-        let local = run(&format!("{number}-local"), &line.replace("/tmp/n", "../n"));
+        let local = run(&format!("{number}-local"), line);
         for (at, client) in clients.iter().enumerate() {
             let name = format!("{number}-{at}");
             let script = client.replace("KEY", &name).replace("LINE", line);
@@ -206,30 +197,22 @@ fn a_command_also_with_a_grant_or_a_key_changes_a_file_through_several_names_as_
 }
 
 #[test]
-#[ignore = "needs sandbox level 2"]
-fn a_program_that_refuses_hard_links_gets_copies_after_an_append_with_a_grant() {
+fn a_command_with_a_grant_keeps_its_copies_after_an_append() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
     node.start();
-    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
     let place = Workplace::new(&node);
 
     let cases = [
-        ("echo x >> a; gzip a", "zcat a.gz; cat b", "0 x 0 x"),
-        ("date +x >> a; gzip -k a b", "zcat a.gz b.gz; cat a b", "0 x 0 x 0 x 0 x"),
-        (
-            "for n in 1 2; do echo $n >> b; gzip -c a > $n.gz; gzip -kf b; done",
-            "zcat 1.gz 2.gz; cat a",
-            "0 1 0 1 2 0 1 2",
-        ),
-        ("echo x >> a; cp a b", "cat a b", "0 x 0 x"),
-        ("echo x >> a; echo y > a; gzip -k b", "zcat b.gz; cat a b", "y y y"),
-        ("echo x >> a; sed -i s/0/1/ a", "cat a b", "1 x 0 x"),
+        ("echo x >> a; gzip -k a", "zcat a.gz; cat b", "0 x 0 x"),
+        ("cat b >> a", "cat b", "0 0"),
+        ("for name in a b; do grep -q x $name || echo x >> $name; done", "cat b", "0 x"),
     ];
     for (number, (line, show, expected)) in cases.iter().enumerate() {
         let exec = format!("rc-node exec --allow-network --in a --in b --out '*' -- sh -ec '{line}'");
-        let printed = place.ok(&format!("set -e; mkdir {number}; cd {number}; echo 0 > a; ln a b; {exec}; {show}"));
-        assert_eq!(Vec::from_iter(printed.lines()).join(" "), *expected, "{line}");
+        let said = place.run(&format!("set -e; mkdir {number}; cd {number}; echo 0 > a; ln a b; {exec}; {show}"));
+        assert_eq!((said.code, &*Vec::from_iter(said.out.lines()).join(" ")), (0, *expected), "{line}: {said:?}");
+        assert_eq!(said.err.contains("equal additions arrive once"), line.contains("grep"), "{line}: {said:?}");
     }
 }
 

@@ -43,8 +43,6 @@ pub enum FileCall {
     RemoveDirectory(CallPath),
     /// `open` with `O_TRUNC` or `O_EXCL`.
     Overwrite(CallPath),
-    /// `open` with `O_APPEND`, and with neither of those.
-    Append(CallPath),
     /// `rename`.
     Rename {
         /// The old name.
@@ -81,11 +79,6 @@ pub trait FileCallWatcher: Debug + Send + Sync {
 
     /// Whether it gets [`FileCall::Overwrite`], which programs make far more often than the others.
     fn wants_overwrites(&self) -> bool;
-
-    /// Whether it gets [`FileCall::Append`].
-    fn wants_appends(&self) -> bool {
-        false
-    }
 
     /// Whether it gets [`FileCall::Execute`] for the program with this file name.
     fn wants_program(&self, name: &str) -> bool;

@@ -84,28 +84,17 @@ pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
         }
 
         let first = files[names[0]].1.name.clone();
-        let hard = are_hard_links(names.iter().map(|at| files[*at].0));
         for at in names {
             let sent = &mut *files[at].1;
             sent.has_twin = true;
             if sent.name != first {
-                twins.push(FileLink { path: sent.name.clone(), target: first.clone(), hard });
+                twins.push(FileLink { path: sent.name.clone(), target: first.clone(), hard: true });
             }
         }
     }
     // The order of inodes must not change the request.
     twins.sort_unstable_by(|one, other| one.path.cmp(&other.path));
     twins
-}
-
-/// Whether these paths of one file are names of their own. Others lead to one name through a symbolic link or a mount, so that
-/// replacing the file at one path replaces it at all.
-fn are_hard_links<'a>(mut paths: impl Iterator<Item = &'a Path>) -> bool {
-    let mut entries = BTreeSet::new();
-    paths.all(|path| {
-        let directory = path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new("."));
-        !path.is_symlink() && entries.insert((system::id_of(directory), path.file_name()))
-    })
 }
 
 /// A substitute name for the file at this index of `in`, if `in` cannot hold its path. The real path is in the details.

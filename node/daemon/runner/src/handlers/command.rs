@@ -460,11 +460,6 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         let view_mounts = inputs.view.clone().map(|view| view.mount_into_folder(&mut inputs));
 
-        #[cfg(target_os = "linux")]
-        {
-            inputs.twin_linker = self.twin_linker(ctx, &payload, &inputs);
-        }
-
         let absent_disks = self.name_absent_disks(ctx, &payload, &[]);
         let kills = diagnosis::memory::SystemKills::now();
         let (ended, killed) = loop {
@@ -504,10 +499,6 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         if let Some(witnesses) = &mut inputs.witnesses {
             witnesses.remove_links();
-        }
-        #[cfg(target_os = "linux")]
-        if let Some(linker) = inputs.twin_linker.take() {
-            linker.finish(&mut inputs);
         }
 
         // Below sandbox level 2, a disk can be ejected while the command runs.

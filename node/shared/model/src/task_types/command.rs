@@ -121,8 +121,6 @@ pub struct CheckedCommand {
     pub links: Vec<(PathBuf, Vec<u8>)>,
     /// Inputs to make hard links of other inputs, with those.
     pub twins: Vec<(PathBuf, PathBuf)>,
-    /// All of those are hard links for the submitter, too, and none is a symbolic link.
-    pub are_twins_hard_links: bool,
     /// The submitter's umask.
     pub umask: Option<u32>,
     /// The packages that it needs; empty for most commands.
@@ -242,7 +240,6 @@ impl CheckedCommand {
 
         let links = details.links.into_iter().map(|link| Some((path_below(&link.path.0)?, link.target.0)));
         let links = links.collect::<Option<_>>().ok_or_else(outside)?;
-        let are_twins_hard_links = details.twins.iter().all(|link| link.hard);
         let twins = details.twins.iter().map(|link| path_below(&link.path.0).zip(path_below(&link.target.0)));
         let twins = twins.collect::<Option<_>>().ok_or_else(outside)?;
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
@@ -286,7 +283,6 @@ impl CheckedCommand {
             directories,
             links,
             twins,
-            are_twins_hard_links,
             umask: details.umask,
             software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,

@@ -32,8 +32,6 @@ pub(super) struct HeldKinds {
     pub(super) names: bool,
     /// `open` with `O_TRUNC` or `O_EXCL`.
     pub(super) overwrites: bool,
-    /// `open` with `O_APPEND`.
-    pub(super) appends: bool,
 }
 
 impl HeldKinds {
@@ -43,14 +41,7 @@ impl HeldKinds {
             starts: watcher.is_some(),
             names: watcher.is_some_and(FileCallWatcher::wants_names),
             overwrites: watcher.is_some_and(FileCallWatcher::wants_overwrites),
-            appends: watcher.is_some_and(FileCallWatcher::wants_appends),
         }
-    }
-
-    /// The flags of `open`, any of which makes the filter hold it.
-    pub(super) const fn open_flags(self) -> i32 {
-        let of_overwrites = if self.overwrites { layouts::OVERWRITE_FLAGS } else { 0 };
-        of_overwrites | if self.appends { libc::O_APPEND } else { 0 }
     }
 
     pub(super) const fn any(self) -> bool {

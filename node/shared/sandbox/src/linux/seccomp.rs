@@ -149,9 +149,9 @@ pub(super) fn hold_calls(kinds: HeldKinds) -> io::Result<OwnedFd> {
     }
     for (call, layout) in WATCHED {
         match layout {
-            CallLayout::Open { flags, .. } if kinds.open_flags() != 0 => out.if_equal(*call as u32, |out| {
+            CallLayout::Open { flags, .. } if kinds.overwrites => out.if_equal(*call as u32, |out| {
                 out.load(argument(*flags));
-                out.if_any_bit(kinds.open_flags() as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+                out.if_any_bit((libc::O_TRUNC | libc::O_EXCL) as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
                 out.answer(libc::SECCOMP_RET_ALLOW);
             }),
             CallLayout::Open { .. } => {}

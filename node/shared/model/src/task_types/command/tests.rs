@@ -54,7 +54,6 @@ fn both_forms_are_read() {
         directories: Vec::new(),
         links: Vec::new(),
         twins: Vec::new(),
-        are_twins_hard_links: true,
         umask: None,
         software: SoftwareRequest::default(),
         addition: None,

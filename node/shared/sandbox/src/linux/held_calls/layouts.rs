@@ -19,9 +19,6 @@ use {
 /// More arguments than this do not fit into the 2 MiB that Linux usually allows for them.
 const ARGUMENTS_MAX: usize = 1 << 18;
 
-/// The flags of `open` with which it leaves nothing of an existing file.
-pub(super) const OVERWRITE_FLAGS: i32 = libc::O_TRUNC | libc::O_EXCL;
-
 /// The position of a path among the arguments of a call.
 #[derive(Clone, Copy)]
 pub(in crate::linux) enum PathArgument {
@@ -100,9 +97,6 @@ impl CallLayout {
             RemoveFile => FileCall::RemoveFile(Plain(0).read(held)?),
             #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
             RemoveDirectory => FileCall::RemoveDirectory(Plain(0).read(held)?),
-            Open { path, flags } if held.data.args[flags as usize] as i32 & OVERWRITE_FLAGS == 0 => {
-                FileCall::Append(path.read(held)?)
-            }
             Open { path, .. } => FileCall::Overwrite(path.read(held)?),
             Link { from, to } => FileCall::Link { from: from.read(held)?, to: to.read(held)? },
             Rename { from, to, flags } => {

@@ -208,11 +208,6 @@ impl CommandHandler {
         };
         #[cfg(target_os = "linux")]
         let channels = inputs.side_mounts.iter().fold(channels, |channels, mounts| mounts.add_to(channels));
-        #[cfg(target_os = "linux")]
-        let channels = match &inputs.twin_linker {
-            Some(linker) => ProgramChannels { watcher: Some(linker.watcher(channels.watcher)), ..channels },
-            None => channels,
-        };
         let ending = CancellationToken::new();
         #[cfg(target_os = "linux")]
         let channels = inputs

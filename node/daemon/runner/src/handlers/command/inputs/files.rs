@@ -132,8 +132,6 @@ pub(crate) struct WorkDirSnapshot {
     pub(crate) shared_mount: Option<SharedMount>,
     pub(crate) links: Vec<super::folder_copy::links::RestoredLink>,
     pub(super) copied_twins: super::twins::CopiedTwins,
-    #[cfg(target_os = "linux")]
-    pub(crate) twin_linker: Option<super::twins::linker::TwinLinker>,
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
@@ -309,8 +307,6 @@ impl WorkDirSnapshot {
             shared_mount: None,
             links: Vec::new(),
             copied_twins: super::twins::CopiedTwins::default(),
-            #[cfg(target_os = "linux")]
-            twin_linker: None,
             stranded: Vec::new(),
             placeholders: None,
             lacked: Default::default(),

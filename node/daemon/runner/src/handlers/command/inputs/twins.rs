@@ -1,12 +1,12 @@
 //! Handles *twins*: inputs that are one file for the submitter, such as the hard links `log` and `twin`.
 //!
 //! A command gets a copy for each, because gzip and others refuse a file with hard links. After `date | tee -a log twin`, each
-//! copy lacks the line of the other, and the results look like those of a command that has rewritten both. So the
-//! [`linker`] makes them one file while a command appends. Without the linker, a command that has extended two copies runs
-//! again with one file. If the links make a command fail, as they do `cat log >> twin`, it runs again with copies.
-
-#[cfg(target_os = "linux")]
-pub(crate) mod linker;
+//! copy lacks the line of the other, and the results look like those of a command that has rewritten both. So a command
+//! that has extended two copies runs again with one file. If only that makes it fail, as it does `cp log twin`, it gets
+//! the copies back.
+//!
+//! A command that may not run again keeps its copies. Links from its first append would stop `gzip log` and `cat twin >> log`,
+//! which finish with copies.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -33,8 +33,6 @@ const TAIL_BYTES: u64 = 4_096;
 /// The finding of an attempt about the twins of its task.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum TwinLesson {
-    /// It has failed after the linker had linked them.
-    NoLinker,
     /// It has extended several copies.
     Link,
     /// It has succeeded with copies.
@@ -45,12 +43,7 @@ pub(crate) enum TwinLesson {
 
 /// The twins of an attempt that are copies.
 #[derive(Default)]
-pub(crate) struct CopiedTwins {
-    /// By the first name of each file.
-    groups: BTreeMap<PathBuf, TwinGroup>,
-    /// The linker has made links of some, at least for a while.
-    were_linked: bool,
-}
+pub(crate) struct CopiedTwins(BTreeMap<PathBuf, TwinGroup>);
 
 /// The copies of one file.
 struct TwinGroup {
@@ -77,24 +70,6 @@ impl CommandHandler {
         std::mem::take(&mut payload.twins)
     }
 
-    /// The linker for a command whose twins are copies, if this device can watch it.
-    #[cfg(target_os = "linux")]
-    pub(crate) fn twin_linker(
-        &self,
-        ctx: &TaskContext,
-        payload: &CheckedCommand,
-        inputs: &WorkDirSnapshot,
-    ) -> Option<linker::TwinLinker> {
-        use rc_node_sandbox::{SandboxTier, file_calls};
-
-        // After `date >> log; sed -i 1d log`, a symbolic link leads to the new file, and a hard link to the old one.
-        let has_twins = !inputs.copied_twins.groups.is_empty() && payload.are_twins_hard_links;
-        let is_needed = has_twins && !self.twin_lessons.has(ctx, &TwinLesson::NoLinker);
-        let can_watch =
-            || self.shelter.tier() == SandboxTier::Namespaces && file_calls::can_watch(inputs.user.is_some());
-        if is_needed && can_watch() { linker::TwinLinker::new(inputs, &self.work_root) } else { None }
-    }
-
     /// Fails if the command has to run again with hard links, or without them.
     pub(crate) fn check_twins(
         &self,
@@ -108,11 +83,6 @@ impl CommandHandler {
         };
         let has = |lesson| self.twin_lessons.has(ctx, &lesson);
         let has_failed = end.exit.code() != 0;
-
-        if inputs.copied_twins.were_linked && has_failed && may_run_again(ctx, payload) {
-            self.twin_lessons.add(ctx, TwinLesson::NoLinker);
-            return Err(self.run_again_here(ctx, "it fails with hard links, so it gets copies".to_owned()));
-        }
 
         let are_linked = !payload.twins.is_empty();
         if are_linked && has_failed && has(TwinLesson::CopiesWork) {
@@ -143,7 +113,7 @@ impl WorkDirSnapshot {
             let Some(sent) = self.files.get(&first).filter(|file| file.mark.kind == FileKind::Regular) else {
                 continue;
             };
-            let group = self.copied_twins.groups.entry(first.clone()).or_insert_with(|| TwinGroup {
+            let group = self.copied_twins.0.entry(first.clone()).or_insert_with(|| TwinGroup {
                 tail: tail_at(&self.dirs.work.join(&first), sent.mark.bytes),
                 names: vec![first],
             });
@@ -153,7 +123,7 @@ impl WorkDirSnapshot {
 
     fn has_extended_twins(&self) -> bool {
         let extended = |group: &TwinGroup| group.names.iter().filter(|path| self.is_extended(path, group)).count();
-        self.copied_twins.groups.values().any(|group| extended(group) > 1)
+        self.copied_twins.0.values().any(|group| extended(group) > 1)
     }
 
     /// Whether an input is still the same file, and has further bytes after those that it had.
