@@ -3,25 +3,28 @@
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "compares with a release"]
-fn an_older_coordinator_waits_for_a_suspended_command_beyond_its_timeout() {
+fn a_rest_counts_toward_no_timeout_under_an_older_coordinator() {
     use crate::runner::suspension::{Household, LongCommands};
 
-    let (old, _) = super::release();
+    let (old, version) = super::release();
     let home = Household::start(|laptop| laptop.program.clone_from(&old));
     let laptop = &home.trio.nodes[0];
     let film = LongCommands::new();
     let id = film.submit(laptop, &["--only-devices", "barn", "--timeout", "15"]);
     let process = film.until(1, 0);
 
+    // 0.1.0 cannot be told of a suspension, so the command is stopped and starts again.
+    let is_suspended = !version.starts_with("0.1.");
     home.sensors[1].set_plugged(false);
-    film.until(0, 1);
+    film.until(0, is_suspended.into());
     // A coordinator gives a lease up 30 s after the timeout.
     std::thread::sleep(std::time::Duration::from_secs(48));
-    assert_eq!(laptop.json(&["show", &id])["detail"], "suspended (policy)");
+    assert_eq!(laptop.json(&["show", &id])["detail"] == "suspended (policy)", is_suspended);
     home.sensors[1].set_plugged(true);
-    assert_eq!(film.until(1, 0), process);
+    assert_eq!(film.until(1, 0) == process, is_suspended);
 
     film.finish();
     assert_eq!(laptop.result(&id, crate::trio::PATIENCE)["status"], "completed");
-    assert_eq!(laptop.json(&["show", &id])["attempts"].as_array().map(Vec::len), Some(1));
+    let attempts = laptop.json(&["show", &id])["attempts"].as_array().map(Vec::len);
+    assert_eq!(attempts, Some(if is_suspended { 1 } else { 2 }));
 }
