@@ -267,7 +267,7 @@ impl LocalAttempts {
         }
     }
 
-    /// Suspends an attempt, or stops it if its handler cannot suspend it or it would time out meanwhile.
+    /// Suspends an attempt, or stops it if its handler cannot suspend it or a rest would count toward its timeout.
     pub(crate) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
         // `view` shows the state after the whole input, which may have begun and also ended this suspension. It then has
         // no cause any more, and the effect that resumes the attempt is already queued behind this one.
@@ -289,7 +289,7 @@ impl LocalAttempts {
             return;
         }
         let name = task.to_string();
-        if cause != SuspensionCause::Isolation && would_count_toward_timeout(task, view) {
+        if cause == SuspensionCause::Policy && would_count_toward_timeout(task, view) {
             self.executor.stop(&name, epoch.0, executor::AttemptStopReason::Preempted, STOP_GRACE);
             return;
         }
