@@ -86,8 +86,10 @@ fn a_pipeline_that_hides_a_missing_program_starts_again_with_it() {
     says(place, line, "again, with `upend`");
     assert_eq!(place.ok("cat c.out"), "2\n1\n");
 
-    // The program cannot help a line that names another path.
-    says(place, "rc-node map 'p=up; env /none/${p}end; touch {.}.done' a.in; test -e a.done", "files are empty");
+    // The program cannot help a line that names another path. The user's shell does not find that either.
+    let said = place.run("rc-node map 'p=up; env /none/${p}end; touch {.}.done' a.in && test -e a.done");
+    assert!(said.code == 0 && said.err.contains("No such file"), "{said:?}");
+    assert!(!said.err.contains("again") && !said.err.contains("files are empty"), "{said:?}");
 }
 
 #[test]
