@@ -96,8 +96,9 @@ fn a_periodic_timer_and_a_distant_limit_cost_no_work() {
     let phone = LonePhone::start();
     let film = LongCommands::new();
     let place = Workplace::new(&phone.node);
+    // Python removes its handlers as it exits, so a tick would then kill it.
     let ticker = "import signal, subprocess, sys; signal.signal(14, lambda *_: 0); signal.setitimer(0, 0.5, 0.5); \
-                  subprocess.run(sys.argv[1], shell=True)";
+                  subprocess.run(sys.argv[1], shell=True); signal.setitimer(0, 0)";
     let line = format!("timeout 900 /usr/bin/python3 -c '{ticker}' '{}'; echo code $?", film.script());
     fs::write(place.here.join("job.sh"), line).expect("room");
     let id = place.ok("rc-node exec -d --in job.sh -- sh job.sh");
