@@ -100,6 +100,9 @@ fn a_schedule_keeps_its_folder_and_neither_side_loses_a_change() {
 fn every_verb_sees_the_same_files_at_each_sandbox_level() {
     rc_rig::needs!(Python);
     const LISTED: &str = ".rc-node-home\nd\nlog\n";
+    const DURING_A_COMMAND: &str = "id=$(rc-node exec -d --volume job:v -- sh -c 'touch v/log; echo begun; sleep 600')
+        until rc-node logs $id | grep -q begun; do sleep 0.1; done
+        get ../during; rc-node cancel $id >&2; test ! -L ../during/.rc-node-home && cat ../during/.rc-node-home/seen";
     for (node, dir) in [2, 1, 0].map(alone) {
         let through = |flag| format!("rc-node exec {flag} job:v -- sh -c 'ls -A v/; cat v/.rc-node-home/seen >&2'");
         let old = |flag| format!("rc-node exec {flag} job:v -- cat v/log v/.rc-node-folder/log");
@@ -115,6 +118,7 @@ fn every_verb_sees_the_same_files_at_each_sandbox_level() {
                 (&through("--volume"), LISTED, "x\nx\n"),
                 (&through("--snapshot"), LISTED, "x\nx\n"),
                 ("get ../copy; LC_ALL=C ls -A ../copy", LISTED, ""),
+                (DURING_A_COMMAND, "x\nx\n", ""),
                 ("rc-node exec --volume job:v -- sh -c 'echo z >v/log'", "", ""),
                 (&old("--volume"), "z\nz\n", ""),
                 (&old("--snapshot"), "z\nz\n", ""),

@@ -44,6 +44,9 @@ pub fn bring_home(
     if !disk::is_directory(&top) {
         return Err(TreeError::damaged("its directory is gone"));
     }
+    // A command may have had the view open when the snapshot was taken.
+    super::close_view(copy)?;
+
     let is_new = earlier.is_none();
     let earlier = earlier.unwrap_or_default();
 

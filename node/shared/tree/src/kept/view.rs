@@ -6,7 +6,7 @@ use super::update::unpack_where;
 use super::{FILES_DIR, FolderRecord, HOME_DIR, RECORD_FILE};
 use crate::error::{TreeError, TreeFailure};
 use crate::system;
-use crate::{BlobSource, TreeListing, UnpackOptions};
+use crate::{BlobSource, EntryKind, TreeListing, UnpackOptions};
 use rc_scheduler::BlobHash;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -137,7 +137,8 @@ pub async fn unflatten<S: BlobSource>(
     into: &Path,
 ) -> Result<(), TreeFailure<S::Error>> {
     let [top, home] = [FILES_DIR, HOME_DIR].map(|name| into.join(name));
-    let has_own_home = TreeListing::fetch(source, files).await?.entries().any(|it| it.path == HOME_DIR.as_bytes());
+    let listing = TreeListing::fetch(source, files).await?;
+    let has_own_home = listing.entries().any(|it| it.path == HOME_DIR.as_bytes() && it.kind == EntryKind::Directory);
     let stays = |path: &Path| path == Path::new(RECORD_FILE) || !has_own_home && path.starts_with(HOME_DIR);
     unpack_where(source, &TreeListing::fetch(source, snapshot).await?, into, None, stays).await?;
 
