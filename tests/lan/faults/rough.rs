@@ -40,12 +40,14 @@ fn run_job(laptop: &Host, line: &str) -> String {
     laptop.run(&format!("cd w; rm -f *.out; ({line}) 2>&1 && for f in *.in; do cmp $f $f.out || exit; done"))
 }
 
-fn all_clients_take_over(lan: &Lan) {
+fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
     for line in ["rc-node map 'work {}' *.in", &format!("{BATCH} -- work {{}}"), "python3 calls.py"] {
         until("the second device is free", PATIENCE, || match lan.devices[1].get("/v1/peers")? {
             peers if peers.as_array().into_iter().flatten().all(|peer| peer["active_tasks"] == 0) => Ok(()),
             peers => Err(peers.to_string()),
         });
+        before_job();
+
         let said = run_job(&lan.hosts[0], line);
         assert!(said.contains("barn") && said.contains("late, so another device took over"), "{line}: {said}");
         if line.starts_with("python") {
@@ -57,15 +59,29 @@ fn all_clients_take_over(lan: &Lan) {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn an_idle_slot_takes_over_from_a_throttled_device() {
-    all_clients_take_over(&pair(["sleep 1", "sleep 3600"]));
+    all_clients_take_over(&pair(["sleep 1", "sleep 3600"]), || {});
 }
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn an_idle_slot_takes_over_results_that_do_not_get_home() {
     let lan = pair(["sleep 1", "head -c 30M /dev/urandom > $1.out; exit"]);
-    ip(&format!("netns exec {} tc qdisc add dev eth0 root tbf rate 2mbit burst 16kb latency 50ms", lan.net.host(1)));
-    all_clients_take_over(&lan);
+    let limit_uploads = |rate: &str| {
+        ip(&format!(
+            "netns exec {} tc qdisc replace dev eth0 root tbf rate {rate} burst 16kb latency 50ms",
+            lan.net.host(1)
+        ));
+    };
+
+    // Behind the results of the last job, the device would get no inputs, and its commands would never start.
+    all_clients_take_over(&lan, || {
+        limit_uploads("1gbit");
+        until("the link is free", PATIENCE, || match lan.hosts[1].run("ss -Htn state established | awk '$2 > 4096'") {
+            queues if queues.is_empty() => Ok(()),
+            queues => Err(queues),
+        });
+        limit_uploads("2mbit");
+    });
 }
 
 #[test]
