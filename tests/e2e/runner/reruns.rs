@@ -270,9 +270,13 @@ fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
             "fancy 2>/dev/null | wc -l > {.}.out",
             "echo begun; sleep 1; env fancy 2>/dev/null | wc -l > {.}.out",
             "echo 1 > {.}.log; env fancy 2>/dev/null | sort > {.}.out",
+            "tool=fancy; $tool 2>/dev/null | wc -l > {.}.out",
+            "PATH=/usr/bin:/bin; fancy 2>/dev/null | wc -l > {.}.out",
+            "OUTSIDE/fancy 2>/dev/null | wc -l > {.}.out",
+            "~/mine/fancy 2>/dev/null | wc -l > {.}.out",
         ] {
             let said = run_without_fancy(&place, &programs, client, line);
-            assert!(said.err.contains("`fancy`"), "{client}\n{line}\n{said:?}");
+            assert!(said.err.contains("fancy`"), "{client}\n{line}\n{said:?}");
         }
     }
 
@@ -280,15 +284,21 @@ fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
         "test -f absent || exit 0; fancy",
         "fancy 2>&1; true",
         "mkdir /tmp/b; ln -s /bin/true /tmp/b/fancy; PATH=/tmp/b:$PATH; fancy 2>/dev/null",
+        "/opt/none/fancy 2>/dev/null; /bin/cat /dev/null",
+        "fancy 2>/dev/null || true",
     ] {
         let said = run_without_fancy(&place, &programs, without_files[1], line);
         assert!(said.code == 0 && !said.err.contains("lacks"), "{line}\n{said:?}");
     }
 
     let path = format!("PATH=$PATH:{}/mine", programs.path().display());
-    let said = place.run(&format!("{path} rc-node map --allow-network 'fancy {{}} 2>/dev/null | wc -l' ::: $(seq 9)"));
-    let notices = said.err.matches("lacks `fancy`").count();
-    assert!(said.code == 0 && (1..=2).contains(&notices), "once for each device: {said:?}");
+    for job in ["--allow-network 'fancy {} 2>/dev/null | wc -l'", "'f=fan; ${f}cy {} 2>/dev/null | wc -l'"] {
+        for run in ["first", "second"] {
+            let said = place.run(&format!("{path} rc-node map {job} ::: $(seq 9)"));
+            let notices = said.err.matches("`fancy`").count();
+            assert!(said.code == 0 && (1..=2).contains(&notices), "once for each device in the {run} run: {said:?}");
+        }
+    }
 }
 
 #[test]

@@ -131,8 +131,10 @@ pub struct RerunOptions {
     pub may_get_placeholders: bool,
     /// The version of that device's list of programs, if the task names it.
     pub programs_version: Option<u64>,
-    /// Identifies the task's job, or else the task.
+    /// Identifies the task's job, or else the task. All runs of one `map` line are one job, and so are all of `watch`.
     pub job: u64,
+    /// Identifies the tasks whose notices one user reads together, such as one run of `map`.
+    pub audience: u64,
     /// The reason for running the task again.
     pub mark: Mutex<Option<RerunMark>>,
     /// See [`Self::note_unread_payload`].

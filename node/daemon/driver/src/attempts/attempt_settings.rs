@@ -126,6 +126,10 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         may_get_placeholders,
         programs_version: TaskMetadata::programs_version(spec),
         job: job.unwrap_or_else(|| short_hash(&start.task.0)),
+        audience: match JobRef::of(spec).map(start.task) {
+            Some(run) => short_hash(&run.0),
+            None => job.filter(|_| !JobRef::of(spec).is_watch_command()).unwrap_or_else(|| short_hash(&start.task.0)),
+        },
         ..RerunOptions::default()
     }
 }

@@ -130,6 +130,7 @@ pub struct CommandHandler {
     programs: Arc<crate::programs::ProgramSurvey>,
     placeholders: Arc<diagnosis::placeholders::PlaceholderStore>,
     witnesses: Arc<diagnosis::witnesses::WitnessStore>,
+    notices: Arc<diagnosis::silenced::LackNotices>,
     #[cfg(unix)]
     additions: Arc<inputs::added_software::AdditionLessons>,
     #[cfg(unix)]
@@ -185,6 +186,7 @@ impl CommandHandler {
             programs: Arc::default(),
             placeholders: Arc::default(),
             witnesses: Arc::default(),
+            notices: Arc::default(),
             #[cfg(unix)]
             additions: Arc::default(),
             #[cfg(unix)]
@@ -444,6 +446,7 @@ impl CommandHandler {
             let lacked = Box::pin(self.lacked_programs(ctx, &payload, &inputs, |name| environment.has(name)));
             inputs.lacked = ctx.cancel_token().run_until_cancelled(lacked).await.ok_or_else(TaskError::stopped)?;
             inputs.witnesses = Box::pin(self.witnesses(ctx, &payload, &inputs)).await;
+            inputs.silenced = self.silenced_programs(ctx, &payload, &inputs, |name| environment.has(name));
         } else if environment.system().is_some() {
             inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }

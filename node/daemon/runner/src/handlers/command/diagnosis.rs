@@ -7,6 +7,7 @@ pub(super) mod layout_hints;
 pub(super) mod memory;
 pub(super) mod missing;
 pub(super) mod placeholders;
+pub(super) mod silenced;
 mod stubs;
 pub(super) mod surroundings;
 pub(super) mod unequipped;

@@ -129,6 +129,11 @@ impl CommandPlaceholders {
         self.dir.names.contains(name)
     }
 
+    /// Whether a placeholder has stayed until now.
+    pub(super) fn has_kept(&self, name: &str) -> bool {
+        self.lasting.get().unwrap_or(&self.dir.names).contains(name)
+    }
+
     fn is_streamed(&self) -> bool {
         let reruns = &self.ctx.settings().reruns;
         reruns.is_streamed || reruns.is_single && self.has_user_output()
@@ -222,7 +227,7 @@ impl CommandPlaceholders {
             && self.started().is_none()
             && let Some(name) = silenced
         {
-            unequipped::warn_of_hidden_errors(&self.ctx, name);
+            super::silenced::warn_of_hidden_errors(&self.ctx, name);
         }
     }
 

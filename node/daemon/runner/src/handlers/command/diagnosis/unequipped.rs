@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use rc_node_guess::words::programs::{SHARED_TMP, ShellNeeds};
-use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_handler::TaskContext;
 use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::{SYSTEM_DIRS, SandboxTier};
 use rc_scheduler::{DeviceId, RerunCause, RerunMark};
 
+use super::silenced::warn_of_hidden_errors;
 use super::{missing, surroundings};
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 use crate::handlers::command::{CommandHandler, EnvironmentGuard};
@@ -34,11 +35,6 @@ impl LackedProgram<'_> {
             program => missing::elsewhere(program),
         })
     }
-}
-
-pub(crate) fn warn_of_hidden_errors(ctx: &TaskContext, program: &str) {
-    let notice = format!("rc-node: this device lacks `{program}`, and the command hides its errors\n");
-    ctx.output(OutputStream::Stderr, notice.as_bytes());
 }
 
 /// The names in a command and in all its scripts.
@@ -183,7 +179,7 @@ impl CommandHandler {
         }
 
         match self.lacked_among(ctx, &names).await? {
-            Some(lacked) if reruns.is_repeated => warn_of_hidden_errors(ctx, lacked.name),
+            Some(lacked) if reruns.is_repeated => _ = warn_of_hidden_errors(ctx, lacked.name),
             // It is no guess that the command needs a program if another command of its job has needed it here.
             Some(lacked) if missed.contains(lacked.name) => return Err(lacked.pass_on(ctx, RerunCause::NotStarted)),
             Some(lacked) => return Err(lacked.pass_on(ctx, RerunCause::PassedOn)),

@@ -45,7 +45,7 @@ fn are_rewritten(files: &[&str], inputs: &WorkDirSnapshot) -> bool {
 }
 
 /// The programs that an error output reports as missing.
-fn reported_programs(stderr: &str) -> impl Iterator<Item = &str> {
+pub(super) fn reported_programs(stderr: &str) -> impl Iterator<Item = &str> {
     let by_starter = |line| reported(line).or_else(|| reported_by_env(line)).or_else(|| path_reported_by_bash(line));
     stderr.lines().filter_map(by_starter).chain(unfound_by_other_programs(stderr))
 }
@@ -98,32 +98,6 @@ impl CommandHandler {
         Ok(())
     }
 
-    /// Names the programs that a successful command has lacked, once for a job, unless the user learns that in another way.
-    pub(crate) fn tell_of_silenced_programs(
-        &self,
-        ctx: &TaskContext,
-        inputs: &WorkDirSnapshot,
-        result: &mut CommandResult,
-    ) {
-        let job = ctx.settings().reruns.job;
-        for name in &inputs.lacked.names {
-            let may_be_started = match &inputs.witnesses {
-                Some(witnesses) if witnesses.has(name) => witnesses.started(&inputs.dirs.tmp).contains_key(name),
-                _ => inputs.lacked.may_fail_unseen,
-            };
-
-            let names_it =
-                |text: &str| reported_programs(text).any(|it| it == name) || text.contains(&format!("`{name}`"));
-            let is_reported = names_it(&result.output.stderr) || names_it(&result.output.stdout);
-            // The notice about a repeated attempt names the program of its placeholder.
-            let is_told = is_reported || self.placeholders.missed_by(job).contains(name);
-
-            if may_be_started && !is_told && self.witnesses.is_first_notice(job, name) {
-                add_notice(ctx, &format!("this device lacks `{name}`, so the command may have run without it"), result);
-            }
-        }
-    }
-
     /// Whether a command may run again with a witness for this program.
     fn may_check(
         &self,
@@ -157,13 +131,11 @@ impl CommandHandler {
 
 /// The result names the program, so that the client can start the command again with it.
 fn warn_of_empty_files(ctx: &TaskContext, program: &str, result: &mut CommandResult) {
-    add_notice(ctx, &format!("the command's files are empty, and it has not found `{program}`"), result);
-    result.output.missing = Some(MissingSoftware::Program(file_name(program).to_owned()));
-}
-
-/// Ends the error output with a fact about a missing program, and with advice.
-fn add_notice(ctx: &TaskContext, fact: &str, result: &mut CommandResult) {
-    let notice = format!("rc-node: {fact}; if it needs that program, add --with local, or its package\n");
+    let notice = format!(
+        "rc-node: the command's files are empty, and it has not found `{program}`; \
+         if it needs that program, add --with local, or its package\n"
+    );
     ctx.output(OutputStream::Stderr, notice.as_bytes());
     result.output.stderr.push_str(&notice);
+    result.output.missing = Some(MissingSoftware::Program(file_name(program).to_owned()));
 }

@@ -47,8 +47,6 @@ pub(crate) struct WitnessStore {
     dirs: StubDirs,
     /// The latest first.
     findings: Mutex<VecDeque<ProgramFinding>>,
-    /// The jobs that have had a notice, each with its program; the latest first.
-    notices: Mutex<VecDeque<(u64, String)>>,
     pub(super) lessons: TaskLessons<WitnessLesson>,
 }
 
@@ -135,17 +133,6 @@ impl WitnessStore {
         findings.truncate(FINDINGS_MAX);
     }
 
-    /// Whether no command of this job has had a notice about this program yet. From now on, one has.
-    pub(super) fn is_first_notice(&self, job: u64, program: &str) -> bool {
-        let mut notices = locked(&self.notices);
-        let is_first = !notices.iter().any(|(of, name)| *of == job && name == program);
-        if is_first {
-            notices.push_front((job, program.to_owned()));
-            notices.truncate(FINDINGS_MAX);
-        }
-        is_first
-    }
-
     /// Whether the commands of a job have started a stub for this program, and none has fed a file with it.
     pub(super) fn is_harmless(&self, job: u64, program: &str) -> bool {
         let findings = locked(&self.findings);
@@ -177,27 +164,20 @@ pub(super) fn may_get_witnesses(command: &CheckedCommand, inputs: &WorkDirSnapsh
     cfg!(unix) && !command.output_globs.is_empty() && inputs.dirs.is_nested()
 }
 
-/// The programs of the user's shell that a command certainly starts, and this device lacks.
-#[derive(Default)]
-pub(crate) struct LackedPrograms {
-    pub(super) names: BTreeSet<String>,
-    /// The command redirects its error output somewhere.
-    pub(super) may_fail_unseen: bool,
-}
-
 impl CommandHandler {
-    /// Leaves out the programs that have done no harm in an earlier command of the job. A command with a `PATH` of its own
-    /// has none: it may bring its programs, or install those that it does not find.
+    /// The programs of the user's shell that a command certainly starts, and this device lacks. Leaves out those that have
+    /// done no harm in an earlier command of the job. A command with a `PATH` of its own has none: it may bring its programs,
+    /// or install those that it does not find.
     pub(crate) async fn lacked_programs(
         &self,
         ctx: &TaskContext,
         command: &CheckedCommand,
         inputs: &WorkDirSnapshot,
         has_software: impl Fn(&str) -> bool,
-    ) -> LackedPrograms {
+    ) -> BTreeSet<String> {
         let needs = unequipped::certain_needs(command, inputs);
         if needs.sets_path || command.env.iter().any(|(name, _)| name == "PATH") {
-            return LackedPrograms::default();
+            return BTreeSet::new();
         }
 
         let mut names = BTreeSet::from_iter(needs.started().filter(|it| is_listed_name(it)).map(str::to_owned));
@@ -206,10 +186,7 @@ impl CommandHandler {
         // A stub takes a moment to see that it feeds no file, so it does that only once for a job.
         names.retain(|name| !self.witnesses.is_harmless(ctx.settings().reruns.job, name));
 
-        LackedPrograms {
-            names: self.only_users_programs(ctx, inputs, names).await,
-            may_fail_unseen: needs.hides_errors,
-        }
+        self.only_users_programs(ctx, inputs, names).await
     }
 
     /// The witnesses for a command, if it needs any.
@@ -219,7 +196,7 @@ impl CommandHandler {
         command: &CheckedCommand,
         inputs: &WorkDirSnapshot,
     ) -> Option<CommandWitnesses> {
-        let lacked = inputs.lacked.names.iter().cloned();
+        let lacked = inputs.lacked.iter().cloned();
         let programs = BTreeSet::from_iter(lacked.chain(self.witnesses.checked_program(ctx)));
         if programs.is_empty() || !may_get_witnesses(command, inputs) {
             return None;
@@ -248,7 +225,8 @@ impl CommandHandler {
     ) -> BTreeSet<String> {
         let reruns = &ctx.settings().reruns;
         let Some(submitter) = reruns.submitter else { return BTreeSet::new() };
-        let (paths, mut found): (BTreeSet<_>, BTreeSet<_>) = programs.into_iter().partition(|it| it.starts_with('/'));
+        let is_path = |program: &String| program.starts_with('/') || program.starts_with("~/");
+        let (paths, mut found): (BTreeSet<_>, BTreeSet<_>) = programs.into_iter().partition(is_path);
 
         found.retain(|program| !self.programs.has(file_name(program)));
         if !found.is_empty() {
@@ -258,8 +236,10 @@ impl CommandHandler {
 
         let home = self.dirs_seen(&inputs.dirs).home;
         for path in paths.into_iter().take(PATHS_MAX) {
-            let below_home = Path::new(&path).strip_prefix(&home).ok().filter(|_| inputs.dirs.is_nested());
-            let typed = below_home.map_or_else(|| path.clone(), |below| format!("~/{}", below.display()));
+            let typed = match Path::new(&path).strip_prefix(&home) {
+                Ok(below) if inputs.dirs.is_nested() => format!("~/{}", below.display()),
+                _ => path.clone(),
+            };
             if self.programs.has_user_path(submitter, &typed).await {
                 found.insert(path);
             }

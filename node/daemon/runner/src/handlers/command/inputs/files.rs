@@ -135,7 +135,9 @@ pub(crate) struct WorkDirSnapshot {
     /// The changes that no search finds, each with the reason.
     pub(crate) stranded: Vec<String>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
-    pub(crate) lacked: crate::handlers::command::diagnosis::witnesses::LackedPrograms,
+    /// The programs of the user's shell that the command certainly starts, and this device lacks.
+    pub(crate) lacked: BTreeSet<String>,
+    pub(crate) silenced: crate::handlers::command::diagnosis::silenced::SilencedPrograms,
     pub(crate) witnesses: Option<crate::handlers::command::diagnosis::witnesses::CommandWitnesses>,
     /// Files that the command has not touched are no outputs.
     pub(crate) skips_unchanged: bool,
@@ -309,7 +311,8 @@ impl WorkDirSnapshot {
             copied_twins: super::twins::CopiedTwins::default(),
             stranded: Vec::new(),
             placeholders: None,
-            lacked: Default::default(),
+            lacked: BTreeSet::new(),
+            silenced: Default::default(),
             witnesses: None,
             skips_unchanged: false,
             borrowed: BorrowedInputs::default(),

@@ -168,7 +168,7 @@ impl CommandHandler {
             }
             if code == 0 && !inputs.is_reused && payload.agent.is_none() && payload.software.view().is_none() {
                 self.check_empty_files(ctx, &payload, &inputs, &mut result).await?;
-                self.tell_of_silenced_programs(ctx, &inputs, &mut result);
+                self.tell_of_silenced_programs(ctx, &inputs, &mut result).await;
             }
             return Ok(result.to_value());
         };
@@ -289,6 +289,8 @@ impl CommandHandler {
         let devices = self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await;
         if devices.is_empty() && reruns.permits_here(RerunCause::Fallback) {
             ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
+            // The summary of the job has this message, so no command needs a further notice.
+            self.notices.is_first(ctx, program);
             let hint = missing::hint(program, &payload.software, &self.software_remark(ctx, payload));
             return TaskError::task(format!("no available device has `{program}`, so it runs without it ({hint})"));
         }
