@@ -7,6 +7,7 @@ use crate::testbed::net::{Link, ip};
 use rc_rig::wait::{PATIENCE, until};
 
 const BATCH: &str = "ls *.in | rc-node batch submit - --each-line --in {} --out '*.out' --wait";
+const HOLD: &str = "while test -e /usr/local/hold; do sleep 0.1; done";
 const CALLS: &str = r#"
 import glob, subprocess, sys, rc_node
 
@@ -40,6 +41,23 @@ fn run_job(laptop: &Host, line: &str) -> String {
     laptop.run(&format!("cd w; rm -f *.out; ({line}) 2>&1 && for f in *.in; do cmp $f $f.out || exit; done"))
 }
 
+/// Runs a job whose commands on the first device wait until one has started on the second. Otherwise, the first device
+/// might take over the commands that still wait for their inputs, which repeats nothing.
+fn run_job_on_both(laptop: &Host, line: &str) -> String {
+    laptop.run_as_root("touch /usr/local/hold");
+    std::thread::scope(|scope| {
+        let job = scope.spawn(|| run_job(laptop, line));
+        until("a command runs on barn", PATIENCE, || {
+            match laptop.run("rc-node ps --status running --device barn -o id") {
+                ids if ids.is_empty() => Err(String::new()),
+                _ => Ok(()),
+            }
+        });
+        laptop.run_as_root("rm /usr/local/hold");
+        job.join().expect("the job succeeds")
+    })
+}
+
 fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
     for line in ["rc-node map 'work {}' *.in", &format!("{BATCH} -- work {{}}"), "python3 calls.py"] {
         until("the second device is free", PATIENCE, || match lan.devices[1].get("/v1/peers")? {
@@ -48,7 +66,7 @@ fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
         });
         before_job();
 
-        let said = run_job(&lan.hosts[0], line);
+        let said = run_job_on_both(&lan.hosts[0], line);
         assert!(said.contains("barn") && said.contains("late, so another device took over"), "{line}: {said}");
         if line.starts_with("python") {
             assert_eq!(said.matches(".in").count(), 12, "each call prints once: {said}");
@@ -59,13 +77,13 @@ fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn an_idle_slot_takes_over_from_a_throttled_device() {
-    all_clients_take_over(&pair(["sleep 1", "sleep 3600"]), || {});
+    all_clients_take_over(&pair([&format!("{HOLD}; sleep 1"), "sleep 3600"]), || {});
 }
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn an_idle_slot_takes_over_results_that_do_not_get_home() {
-    let lan = pair(["sleep 1", "head -c 30M /dev/urandom > $1.out; exit"]);
+    let lan = pair([&format!("{HOLD}; sleep 1"), "head -c 30M /dev/urandom > $1.out; exit"]);
     let limit_uploads = |rate: &str| {
         ip(&format!(
             "netns exec {} tc qdisc replace dev eth0 root tbf rate {rate} burst 16kb latency 50ms",
@@ -110,7 +128,7 @@ fn a_command_with_a_grant_says_what_it_waits_for_and_the_advice_works() {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
-    let mut lan = pair(["while test -e /usr/local/hold; do sleep 0.1; done", ""]);
+    let mut lan = pair([HOLD, ""]);
     lan.hosts[0].run("head -c 20M /dev/urandom > w/10.in");
     for (signal, mbit) in [("KILL", Some(2)), ("TERM", Some(2)), ("KILL", None)] {
         lan.net.shape(1, Link { mbit, ..Link::default() });
