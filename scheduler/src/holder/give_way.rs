@@ -15,9 +15,9 @@ use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::record::{LeaseEnd, ReleaseReason};
 use crate::reservation::has_room_for;
 use crate::store::RecordEntry;
-use crate::suspension::{AttemptNote, SuspensionCause, memory_floor_bytes};
+use crate::suspension::{AttemptNote, SuspensionCause, counts_suspensions, memory_floor_bytes};
 use crate::task::TaskTraits;
-use crate::time::TimeSpan;
+use crate::time::{MonoTime, TimeSpan};
 
 /// A repeatable command with less work than this moves without waiting.
 const WORK_MIN: TimeSpan = TimeSpan::from_secs(5);
@@ -64,11 +64,13 @@ fn is_temporary(unmet: &UnmetRequirement) -> bool {
 }
 
 impl Scheduler {
-    /// Stops the attempts that are behind, that another device should run, or whose memory is needed.
+    /// Stops the attempts that are behind, that another device should run, that would time out wrongly, or whose memory
+    /// is needed.
     pub(super) fn give_way(&mut self) {
         for task in self.holder.runs.running() {
             self.join_race(task);
-            if self.is_behind(task) || self.moves_at_once(task) {
+            let would_time_out = self.timeout_with_suspensions(task).is_some_and(|at| self.env.now() >= at);
+            if self.is_behind(task) || self.moves_at_once(task) || would_time_out {
                 self.holder.stop(task, StopReason::Drained, &mut self.agenda);
             }
         }
@@ -85,6 +87,19 @@ impl Scheduler {
             self.holder.stop(task, StopReason::Drained, &mut self.agenda);
             self.holder.long_commands.next_give_way_at = now + REVIEW_EVERY + REVIEW_EVERY;
         }
+    }
+
+    /// When a command's suspensions and run time together reach its timeout, if a possible coordinator counts both.
+    pub(super) fn timeout_with_suspensions(&self, task: TaskId) -> Option<MonoTime> {
+        let run = self.holder.runs.get(task)?;
+        let was_suspended = run.suspended_for > TimeSpan::ZERO || self.holder.suspended.contains_key(&task);
+        if !was_suspended || !self.holder.is_at_work(task) {
+            return None;
+        }
+
+        let entry = self.store.get(task)?;
+        let mut coordinators = entry.replica_set().iter().chain([&run.by]).filter_map(|it| self.devices.get(*it));
+        coordinators.any(|record| counts_suspensions(&record.capacity)).then(|| run.started + entry.spec().timeout)
     }
 
     /// Whether an attempt is suspended for the device's owner or for another task.

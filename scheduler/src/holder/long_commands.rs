@@ -161,7 +161,8 @@ impl Scheduler {
 
         let run = self.holder.runs.get(task)?;
         let becomes_long = run.command_started? + run.suspended_for + LONG_AFTER;
-        [Some(becomes_long), self.lends_from(task)].into_iter().flatten().find(|time| *time > now)
+        let times = [Some(becomes_long), self.lends_from(task), self.timeout_with_suspensions(task)];
+        times.into_iter().flatten().filter(|time| *time > now).min()
     }
 
     /// Reports suspensions as transfers to a peer that does not learn of them from the list; called with each beat.

@@ -13,12 +13,13 @@ fn a_rest_counts_toward_no_timeout_under_an_older_coordinator() {
     let id = film.submit(laptop, &["--only-devices", "barn", "--timeout", "15"]);
     let process = film.until(1, 0);
 
-    // 0.1.0 cannot be told of a suspension, so the command is stopped and starts again.
-    let is_suspended = !version.starts_with("0.1.");
     home.sensors[1].set_plugged(false);
-    film.until(0, is_suspended.into());
+    film.until(0, 1);
     // A coordinator gives a lease up 30 s after the timeout.
     std::thread::sleep(std::time::Duration::from_secs(48));
+    // 0.1.0 cannot be told of a suspension, so the command has given way at its timeout, and starts again.
+    let is_suspended = !version.starts_with("0.1.");
+    film.until(0, is_suspended.into());
     assert_eq!(laptop.json(&["show", &id])["detail"] == "suspended (policy)", is_suspended);
     home.sensors[1].set_plugged(true);
     assert_eq!(film.until(1, 0) == process, is_suspended);

@@ -73,6 +73,9 @@ pub struct MachineSetup {
     /// It follows rules 27d to 27f. Other devices stand for older versions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspends: bool,
+    /// It stands for version 0.1.0, which cannot be told of a suspension.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_suspensions: bool,
     /// Its owner has set no number of tasks, so its long commands share their slots.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_default_slots: bool,

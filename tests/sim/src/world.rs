@@ -437,6 +437,7 @@ fn new_device(id: DeviceId, known: &[ClusterMember], clock: DeviceClock, rng: &m
         disk: SimDisk::new(known),
         executor: SimExecutor::default(),
         clock,
+        counts_suspensions: false,
         joined: false,
         host_up: true,
         asleep_since: None,

@@ -52,6 +52,18 @@ mutations! {
         "coordinator/suspended.rs": "reunited > MonoTime(0)" => "!MUTANT && reunited > MonoTime(0)";
     }
 
+    "a command waits until a coordinator of 0.1.0 times it out" breaks "27e" in Scene("resting-under-0.1") => {
+        "holder/give_way.rs": "|| would_time_out" => "|| !MUTANT && would_time_out";
+    }
+
+    "a resumed command is not reviewed at its timeout" breaks "27e" in Scene("resting-under-0.1") => {
+        "holder/long_commands.rs": "self.timeout_with_suspensions(task)" => "self.timeout_with_suspensions(task).filter(|_| !MUTANT)";
+    }
+
+    "a suspended command gives way at its timeout under any coordinator" breaks "27e" in Scene("a-long-rest") => {
+        "holder/give_way.rs": "counts_suspensions(&record.capacity)" => "MUTANT || counts_suspensions(&record.capacity)";
+    }
+
     "a suspended command gets no copy" breaks "27e" in Scene("resting-for-good") => {
         "holder/give_way.rs": "has_waited && " => "!MUTANT && has_waited && ";
     }

@@ -480,6 +480,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "hung-up-in-sleep", about: "commands fail after isolation", draw: rests::lost_connections_in_sleep },
     Scene { name: "resting-for-good", about: "a suspended command moves or gets a copy", draw: rests::for_good },
     Scene { name: "past-the-timeout", about: "a device is free late in a rest", draw: rests::past_the_timeout },
+    Scene { name: "resting-under-0.1", about: "a coordinator counts a rest", draw: rests::under_the_first_release },
     Scene { name: "both-rest", about: "a command and its copy are suspended", draw: rests::both_rest },
     Scene { name: "resting-for-hours", about: "a phone says when it will work again", draw: rests::hours },
     Scene { name: "resting-in-turn", about: "two phones heat up in turn", draw: rests::in_turn },

@@ -4,6 +4,7 @@ use super::commands::{CommandScene, time_of};
 use crate::class::FaultClass;
 use crate::fault::InjectedFault;
 use crate::scenario::Scenario;
+use rc_scheduler::TimeSpan;
 
 /// The device on which the commands start.
 const PHONE: usize = 0;
@@ -79,6 +80,20 @@ pub(super) fn past_the_timeout(seed: u64) -> Scenario {
     scene.fault(8, InjectedFault::GossipLoss(1_000_000));
     scene.fault(80, InjectedFault::GossipLoss(0));
     scene.ended_by(110)
+}
+
+/// The coordinator has version 0.1.0. The rest is short and the timeout is far, or the rest ends before or after the timeout.
+pub(super) fn under_the_first_release(seed: u64) -> Scenario {
+    let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, NEVER]);
+    for device in &mut scene.scenario.devices[1..] {
+        (device.suspends, device.counts_suspensions) = (false, true);
+    }
+    scene.acceptor = 1;
+
+    let (timeout, rest_ends) = [(100, 20), (61, 55), (61, 110)][seed as usize % 3];
+    scene.exec(1, 60).spec.timeout = TimeSpan::from_secs(timeout);
+    scene.rest(PHONE, 8..rest_ends);
+    scene.ended_by(175)
 }
 
 /// The phone rests for good. A young command moves at once, an older one gets a copy, and one with a grant waits first.

@@ -46,12 +46,16 @@ impl SimWorld {
             }
             let blamed = scenario.scripts.values().filter(|script| script.blames.is_some() || script.trouble.is_some());
             device.capacity.permissions.extend(blamed.flat_map(|script| script.spec.required_permissions.clone()));
+            device.counts_suspensions = machine.counts_suspensions;
             if machine.suspends {
                 device.capacity.permissions.insert(SUSPENSION_CAPABILITY.to_owned());
             }
             if scenario.devices.iter().any(|machine| machine.suspends) {
                 let required = scenario.scripts.values().flat_map(|script| script.spec.required_permissions.clone());
                 device.capacity.permissions.extend(required);
+                if !machine.counts_suspensions {
+                    device.capacity.permissions.insert(rc_scheduler::Capacity::DATA_CAPABILITY.to_owned());
+                }
             }
             if machine.has_default_slots {
                 device.capacity.notes.insert(rc_scheduler::DEFAULT_SLOTS_NOTE.to_owned(), String::new());
@@ -102,6 +106,7 @@ impl SimWorld {
                 speed_permille: device.capacity.speed_permille,
                 confines: !device.capacity.enforces.is_empty(),
                 suspends: device.suspends(),
+                counts_suspensions: device.counts_suspensions,
                 gpus: device.capacity.gpus.clone(),
                 has_default_slots: !device.capacity.has_task_limit(),
                 watches_cpu: false,

@@ -42,6 +42,12 @@ impl SimDevice {
         self.capacity.blocked_until_wall_ms.clear();
     }
 
+    /// Whether an input reports a suspension as a transfer, and this device would not understand that.
+    pub(super) fn ignores(&self, input: &SchedulerInput) -> bool {
+        let SchedulerInput::Message { message: PeerMessage::Live(report), .. } = input else { return false };
+        self.counts_suspensions && report.started_wall_ms.is_none()
+    }
+
     /// Removes the list of long commands from a record for an older device, which would not read it.
     pub(super) fn hide_unknown_notes(&self, input: &mut SchedulerInput) {
         if let SchedulerInput::Device(record) | SchedulerInput::Message { message: PeerMessage::Record(record), .. } =

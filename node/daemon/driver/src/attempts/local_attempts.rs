@@ -10,7 +10,7 @@ use crate::attempts::blob_staging::{
 use crate::attempts::fetch_ahead::FetchesAhead;
 use crate::attempts::long_runs::LongRuns;
 use crate::attempts::private_output::without_output;
-use crate::attempts::suspensions::{SuspensionLog, why_suspended, would_count_toward_timeout};
+use crate::attempts::suspensions::{SuspensionLog, why_suspended};
 use crate::attempts::{attempt_settings, conversion, other_versions};
 use crate::submit::blob_replicas::DepartureRisk;
 use crate::tasks::overdue;
@@ -267,7 +267,7 @@ impl LocalAttempts {
         }
     }
 
-    /// Suspends an attempt, or stops it if its handler cannot suspend it or a rest would count toward its timeout.
+    /// Suspends an attempt, or stops it if its handler cannot suspend it.
     pub(crate) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
         // `view` shows the state after the whole input, which may have begun and also ended this suspension. It then has
         // no cause any more, and the effect that resumes the attempt is already queued behind this one.
@@ -288,14 +288,9 @@ impl LocalAttempts {
         if self.staging.suspend(task, epoch) {
             return;
         }
-        let name = task.to_string();
-        if cause == SuspensionCause::Policy && would_count_toward_timeout(task, view) {
-            self.executor.stop(&name, epoch.0, executor::AttemptStopReason::Preempted, STOP_GRACE);
-            return;
-        }
-
         self.suspensions.begin(task, epoch, why, clock::now());
         self.tell_suspension_terms(task, epoch, view);
+        let name = task.to_string();
         let is_suspended = self.executor.suspend(&name, epoch.0, SUSPEND);
         if is_suspended {
             return;

@@ -2,9 +2,8 @@
 
 use foldhash::HashMap;
 use rc_node_model::api::TimelineSuspension;
-use rc_node_model::conventions::NO_TIMEOUT;
 use rc_scheduler::suspension::SuspensionCause;
-use rc_scheduler::{Blocked, Capacity, ClockTimes, Epoch, MonoTime, SchedulerView, TaskId, TimeSpan};
+use rc_scheduler::{Blocked, Capacity, ClockTimes, Epoch, MonoTime, TaskId, TimeSpan};
 
 /// Most suspensions in an outcome. Further suspensions lengthen the last one, so that the sum stays right.
 const RECORDED_MAX: usize = 32;
@@ -19,13 +18,6 @@ pub(crate) fn why_suspended(cause: SuspensionCause, device: &Capacity) -> String
         _ => device.blocked_why.get(&Blocked::Policy).map_or("its owner's policy", String::as_str),
     };
     words.replace(char::is_control, " ")
-}
-
-/// Whether a suspension would count toward a task's timeout. A coordinator of 0.1.0 cannot be told of one.
-pub(crate) fn would_count_toward_timeout(task: TaskId, view: SchedulerView<'_>) -> bool {
-    let is_0_1 = |has: &Capacity| !has.permissions.contains(Capacity::DATA_CAPABILITY);
-    let mut coordinators = view.replica_set(task).into_iter().filter_map(|device| view.device(device));
-    view.spec(task).is_some_and(|spec| spec.timeout < NO_TIMEOUT) && coordinators.any(|it| is_0_1(&it.capacity))
 }
 
 /// The suspensions of one attempt.
