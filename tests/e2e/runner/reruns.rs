@@ -274,6 +274,7 @@ fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
             "PATH=/usr/bin:/bin; fancy 2>/dev/null | wc -l > {.}.out",
             "OUTSIDE/fancy 2>/dev/null | wc -l > {.}.out",
             "~/mine/fancy 2>/dev/null | wc -l > {.}.out",
+            "tool=~/mine/fancy; $tool 2>/dev/null | wc -l > {.}.out",
         ] {
             let said = run_without_fancy(&place, &programs, client, line);
             assert!(said.err.contains("fancy`"), "{client}\n{line}\n{said:?}");
@@ -286,12 +287,21 @@ fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
         "mkdir /tmp/b; ln -s /bin/true /tmp/b/fancy; PATH=/tmp/b:$PATH; fancy 2>/dev/null",
         "/opt/none/fancy 2>/dev/null; /bin/cat /dev/null",
         "fancy 2>/dev/null || true",
+        "~/mine/fancy 2>/dev/null || true",
     ] {
         let said = run_without_fancy(&place, &programs, without_files[1], line);
         assert!(said.code == 0 && !said.err.contains("lacks"), "{line}\n{said:?}");
     }
 
     let path = format!("PATH=$PATH:{}/mine", programs.path().display());
+    place.ok("mkdir bin; printf '#!/bin/sh\\necho own' > bin/fancy; chmod +x bin/fancy");
+    place.ok("rc-node exec --volume tools:v --in bin -- cp bin/fancy v");
+    for (flags, dir) in [("--data bin", "bin"), ("--volume tools:v", "v"), ("--here", "bin")] {
+        let line = format!("PATH=$PWD/{dir}:$PATH; fancy 2>&1");
+        let said = place.run(&format!("{path} rc-node exec --allow-network {flags} -- sh -c '{line}'"));
+        assert!(said.out == "own\n" && !said.err.contains("lacks"), "{flags}: {said:?}");
+    }
+
     for job in ["--allow-network 'fancy {} 2>/dev/null | wc -l'", "'f=fan; ${f}cy {} 2>/dev/null | wc -l'"] {
         for run in ["first", "second"] {
             let said = place.run(&format!("{path} rc-node map {job} ::: $(seq 9)"));

@@ -446,7 +446,7 @@ impl CommandHandler {
             let lacked = Box::pin(self.lacked_programs(ctx, &payload, &inputs, |name| environment.has(name)));
             inputs.lacked = ctx.cancel_token().run_until_cancelled(lacked).await.ok_or_else(TaskError::stopped)?;
             inputs.witnesses = Box::pin(self.witnesses(ctx, &payload, &inputs)).await;
-            inputs.silenced = self.silenced_programs(ctx, &payload, &inputs, |name| environment.has(name));
+            inputs.silenced = self.silenced_programs(ctx, &payload, (&inputs, data), |name| environment.has(name));
         } else if environment.system().is_some() {
             inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }

@@ -31,6 +31,8 @@ pub struct ShellNeeds {
     pub probed: BTreeSet<String>,
     /// The programs and the paths of scripts, each with the certainty of its most certain start.
     starts: BTreeMap<String, StartCertainty>,
+    /// The absolute paths in the variables of a line that starts a variable.
+    assigned_paths: BTreeSet<String>,
     /// The names of the files that a shell may run, without their directories.
     pub scripts: BTreeSet<String>,
     /// Error output is redirected somewhere, and with it the reports of the shell.
@@ -94,6 +96,12 @@ impl ShellNeeds {
         self.starts.keys().map(String::as_str).filter(|name| name.starts_with('/'))
     }
 
+    /// Those of the absolute paths that the command expects on every device, and the paths in variables that it may start.
+    pub fn expected_paths(&self) -> impl Iterator<Item = &str> {
+        let started = self.absolute_paths().filter(|path| self.starts[*path] != StartCertainty::Optional);
+        started.chain(self.assigned_paths.iter().map(String::as_str)).filter(|path| self.is_expected(path))
+    }
+
     fn starts_with_at_least(&self, least: StartCertainty) -> impl Iterator<Item = &str> {
         let names =
             self.starts.iter().filter(move |(_, certainty)| **certainty >= least).map(|(name, _)| name.as_str());
@@ -134,6 +142,10 @@ impl ShellNeeds {
         // `TOOL=tac; $TOOL a`
         if commands.values().any(|words| words[0].is_empty()) {
             values.into_iter().for_each(|value| self.add_program(value));
+            let assignments = line.words.iter().filter(|word| word.role == WordRole::Assignment);
+            let values = assignments.filter_map(|word| ending(word).rsplit('=').next()?.split(' ').next());
+            let paths = values.map(|value| value.trim_start_matches('~')).filter(|value| value.starts_with('/'));
+            self.assigned_paths.extend(paths.map(str::to_owned));
         }
 
         let certainties = certainty::of_commands(&line);
@@ -256,6 +268,20 @@ mod tests {
             let mut needs = ShellNeeds::default();
             needs.add_script(script);
             assert_eq!(Vec::from_iter(needs.started()).join(" "), expected, "{script}");
+        }
+    }
+
+    #[test]
+    fn a_path_is_expected_unless_it_is_optional_or_tested() {
+        for (script, expected) in [
+            ("/opt/a x | ~/bin/b", "/bin/b /opt/a"),
+            ("t=~/bin/a; u=\"$HOME/bin/b -v\"; v=/opt/c; $t 2>/dev/null | wc -l", "/bin/a /bin/b /opt/c"),
+            ("dir=/opt/a; ls $dir", ""),
+            ("/opt/a || true; command -v /opt/b && /opt/b", ""),
+        ] {
+            let mut needs = ShellNeeds::default();
+            needs.add_script(script);
+            assert_eq!(Vec::from_iter(needs.expected_paths()).join(" "), expected, "{script}");
         }
     }
 

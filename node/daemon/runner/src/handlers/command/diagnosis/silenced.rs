@@ -5,7 +5,6 @@
 //! stubs out of its `PATH`, it is enough that the command names the program and hides errors. That guess costs only a notice.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -20,6 +19,7 @@ use super::unequipped;
 use super::unstarted::reported_programs;
 use super::witnesses::{can_have_witness, file_name};
 use crate::handlers::command::CommandHandler;
+use crate::handlers::command::inputs::data::TaskData;
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 
 /// Most entries of a command's directories in which its own programs are looked for.
@@ -34,6 +34,8 @@ pub(crate) struct SilencedPrograms {
     programs: BTreeSet<String>,
     /// The command may change its `PATH`, and then finds no stubs.
     may_miss_stubs: bool,
+    /// The directories in which the command may bring or install its programs.
+    own_dirs: VecDeque<PathBuf>,
 }
 
 /// The programs that users have been told about, each with its audience; the latest first.
@@ -69,22 +71,19 @@ pub(crate) fn warn_of_hidden_errors(ctx: &TaskContext, program: &str) -> String 
     notice
 }
 
-/// Removes the programs whose names a file below `top` has. Follows no link. Blocks.
-fn without_own_files(mut programs: BTreeSet<String>, top: PathBuf) -> BTreeSet<String> {
-    let mut dirs = vec![top];
-    let mut names = BTreeSet::<OsString>::new();
+/// Removes the programs whose names a file in these directories has. Follows no link. Blocks.
+fn without_own_files(mut programs: BTreeSet<String>, mut dirs: VecDeque<PathBuf>) -> BTreeSet<String> {
     let mut budget = 0..ENTRIES_MAX;
-    while let Some(dir) = dirs.pop() {
+    // Programs lie near the top, as in `venv/bin`.
+    while let Some(dir) = dirs.pop_front().filter(|_| !programs.is_empty() && !budget.is_empty()) {
         for (entry, _) in dir.read_dir().into_iter().flatten().flatten().zip(&mut budget) {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                dirs.push(entry.path());
+                dirs.push_back(entry.path());
             } else {
-                names.insert(entry.file_name());
+                programs.retain(|program| entry.file_name() != file_name(program));
             }
         }
     }
-
-    programs.retain(|program| !names.contains(Path::new(file_name(program)).as_os_str()));
     programs
 }
 
@@ -93,7 +92,7 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         command: &CheckedCommand,
-        inputs: &WorkDirSnapshot,
+        (inputs, data): (&WorkDirSnapshot, &TaskData),
         has_software: impl Fn(&str) -> bool,
     ) -> SilencedPrograms {
         let needs = unequipped::named_in(command, inputs);
@@ -108,29 +107,30 @@ impl CommandHandler {
         let names = needs.programs().chain(missed.iter().map(String::as_str));
         let mut programs = BTreeSet::from_iter(names.filter(is_lacked).map(str::to_owned));
 
-        for path in needs.absolute_paths().filter(|path| can_have_witness(path)) {
-            if !self.may_provide(ctx, command, Path::new(path)) {
+        for path in needs.expected_paths().filter(|path| can_have_witness(path)) {
+            if !self.shows_file(ctx, command, Path::new(path)) {
                 // The reader of lines gives only the end of `~/bin/tool` and of `$HOME/bin/tool`.
                 programs.extend([path.to_owned(), format!("~{path}")]);
             }
         }
 
-        let lent = inputs.lent_folder.iter().flat_map(|folder| folder.paths()).filter_map(|(_, path)| path.file_name());
-        let lent = BTreeSet::from_iter(lent.filter(|_| !programs.is_empty()).filter_map(|name| name.to_str()));
-        programs.retain(|program| !has_software(file_name(program)) && !lent.contains(file_name(program)));
+        let is_data = |name: &str| command.data.iter().any(|data| data.path.ends_with(name));
+        programs.retain(|program| !has_software(file_name(program)) && !is_data(file_name(program)));
+
+        let mut own_dirs = VecDeque::from([inputs.dirs.top.clone()]);
+        own_dirs.extend(inputs.lent_folder.iter().filter_map(|folder| Some(folder.paths().next()?.0.to_owned())));
+        own_dirs.extend(inputs.volume.iter().map(|volume| volume.granted()).chain(data.granted()));
 
         let may_miss_stubs = needs.sets_path || command.env.iter().any(|(name, _)| name == "PATH");
-        SilencedPrograms { programs, may_miss_stubs }
+        SilencedPrograms { programs, may_miss_stubs, own_dirs }
     }
 
-    /// Whether a command finds a file of this device at an absolute path, or may find one of its data there.
-    fn may_provide(&self, ctx: &TaskContext, command: &CheckedCommand, path: &Path) -> bool {
+    /// Whether a command finds a file of this device at an absolute path.
+    fn shows_file(&self, ctx: &TaskContext, command: &CheckedCommand, path: &Path) -> bool {
         let granted = self.granted_paths(ctx, command).unwrap_or_default();
         let mut shown = SYSTEM_DIRS.into_iter().map(PathBuf::from).chain(self.software.present()).chain(granted);
         let is_shown = self.shelter.tier() == SandboxTier::Limits || shown.any(|dir| path.starts_with(dir));
-
-        let mut data = command.data.iter().filter_map(|data| data.path.file_name());
-        is_shown && path.is_file() || data.any(|name| path.iter().any(|part| part == name))
+        is_shown && path.is_file()
     }
 
     /// Names the programs that a successful command may have lacked, once for a job, unless the user learns that in another
@@ -159,7 +159,7 @@ impl CommandHandler {
 
     /// The silenced programs of the user's shell that no stub has watched, and that the command has not brought.
     async fn unobserved_programs(&self, ctx: &TaskContext, inputs: &WorkDirSnapshot) -> BTreeSet<String> {
-        let SilencedPrograms { programs, may_miss_stubs } = &inputs.silenced;
+        let SilencedPrograms { programs, may_miss_stubs, own_dirs } = &inputs.silenced;
         let has_stub = |name: &str| {
             inputs.placeholders.as_ref().is_some_and(|placeholders| placeholders.has_kept(name))
                 || inputs.witnesses.as_ref().is_some_and(|witnesses| witnesses.has(name))
@@ -172,8 +172,9 @@ impl CommandHandler {
             return open;
         }
 
-        let top = inputs.dirs.top.clone();
-        let absent = tokio::task::spawn_blocking(move || without_own_files(open, top)).await.unwrap_or_default();
-        self.only_users_programs(ctx, inputs, absent).await
+        let own_dirs = own_dirs.clone();
+        let absent = tokio::task::spawn_blocking(move || without_own_files(open, own_dirs)).await.unwrap_or_default();
+        let asked = self.only_users_programs(ctx, inputs, absent);
+        ctx.cancel_token().run_until_cancelled(asked).await.unwrap_or_default()
     }
 }

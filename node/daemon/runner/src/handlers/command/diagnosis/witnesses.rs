@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::system::programs::is_listed_name;
 #[cfg(target_os = "linux")]
@@ -234,16 +235,16 @@ impl CommandHandler {
             found.retain(|it| list.of_commands.contains(file_name(it)) || list.of_shell.contains(file_name(it)));
         }
 
-        let home = self.dirs_seen(&inputs.dirs).home;
-        for path in paths.into_iter().take(PATHS_MAX) {
-            let typed = match Path::new(&path).strip_prefix(&home) {
+        let home = &self.dirs_seen(&inputs.dirs).home;
+        let ask = |path: String| async move {
+            let typed = match Path::new(&path).strip_prefix(home) {
                 Ok(below) if inputs.dirs.is_nested() => format!("~/{}", below.display()),
                 _ => path.clone(),
             };
-            if self.programs.has_user_path(submitter, &typed).await {
-                found.insert(path);
-            }
-        }
+            self.programs.has_user_path(submitter, &typed).await.then_some(path)
+        };
+        let questions = Vec::from_iter(paths.into_iter().take(PATHS_MAX).map(ask));
+        found.extend(join_all(questions).await.into_iter().flatten());
         found
     }
 }
