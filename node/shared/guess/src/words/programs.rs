@@ -96,7 +96,7 @@ impl ShellNeeds {
         self.starts.keys().map(String::as_str).filter(|name| name.starts_with('/'))
     }
 
-    /// Those of the absolute paths that the command expects on every device, and the paths in variables that it may start.
+    /// The absolute paths that the command expects on every device, and those in variables that it may start.
     pub fn expected_paths(&self) -> impl Iterator<Item = &str> {
         let started = self.absolute_paths().filter(|path| self.starts[*path] != StartCertainty::Optional);
         started.chain(self.assigned_paths.iter().map(String::as_str)).filter(|path| self.is_expected(path))
