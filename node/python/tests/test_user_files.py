@@ -59,6 +59,23 @@ class WayBack(PoolCase):
         self.assertEqual((lines, self.backups()), (["mine 300000 2"] * 2, []))
         self.assertEqual(self.errors.count("stays as it was"), 2)
 
+    def test_a_warm_process_gets_back_the_files_whose_names_a_call_has_used_for_scratch(self):
+        code = """
+        from pathlib import Path
+        def scratch(names):
+            for name in names: Path(name).write_text("1"); os.remove(name)
+        def present(names): return sum(os.path.exists(name) for name in names)
+        names = [f"f{number}" for number in range(30)]
+        pool = rc_node.Executor(warm="5s")
+        # The executor looks again at files that have only just changed.
+        time.sleep(0.2)
+        # The others are too many to travel as changes.
+        for some in (names[:1], names[1:]):
+            pool.submit(scratch, some).result()
+            print(pool.submit(present, some).result())
+        """
+        self.assertEqual(self.output(code, {f"f{number}": 12_000 for number in range(30)}), ["1", "29"])
+
     def test_a_file_above_64_mib_is_a_file_to_every_program(self):
         code = """
         def kind(): return os.popen("stat -c '%F %a' big").read().strip(), [e.is_symlink() for e in os.scandir()]

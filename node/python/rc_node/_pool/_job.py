@@ -223,7 +223,7 @@ class JobPacker:
             _changes.write(changes, self._journal, self._options.backup)
             self._has_written = True
             if self._options.warm:
-                call.setting.project.written.update({path: _changes.writes for path, *_ in changes})
+                call.setting.project.note_written([path for path, *_ in changes], _changes.writes)
 
     def grant(self, call: PreparedCall, path: str, is_shared: bool, tree_bytes: int | None) -> None:
         """Sends a path with the next try of a call, or raises. A file that two calls have needed goes with all."""
@@ -382,7 +382,7 @@ class JobPacker:
         # The payload of a task must be the same in each run.
         env = {**(settings.at_start if self._options.is_task else settings.with_seed()), **self._options.env}
         if warm:
-            env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{hash(archive):x}")
+            env.update(RCNODE_WARM=warm, RCNODE_POOL=f"{setting.token}-{project.generation}-{hash(archive):x}")
             fields = self._without_shared(setting, job, files, fields)
         job.payload = {"argv": [self._python, *settings.flags, "-c", _LOADER, *archives]}
         job.payload["out"] = ["**" if self._options.passes_files else RESULTS]

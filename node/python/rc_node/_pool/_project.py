@@ -120,7 +120,9 @@ class ProjectFiles:
         #: The paths and lengths of the stubs that may travel, by their names.
         self.stubs: dict[str, dict[str, int]] = {}
         #: The paths that the calls of warm processes have changed, each with the number of its last change.
-        self.written: dict[str, int] = {}
+        self._written: dict[str, int] = {}
+        #: Grows when those paths are forgotten, because no earlier warm process may then serve a call.
+        self.generation = 0
         self._wanted: list[str] = []
         self._sources: dict[str, _modules.SourceFile] = {}
         self._stamps: dict[str, tuple[int, ...]] | None = None
@@ -135,6 +137,11 @@ class ProjectFiles:
         """Adds temporary files and directories, each with the directory in it that a call has named."""
         if temporary.keys() - self._temporary.keys():
             self._temporary, self._stamps = self._temporary | temporary, None
+
+    def note_written(self, paths: list[str], number: int) -> None:
+        """Notes the changes of a warm process. Its copy differs from now on, even if no file has changed here."""
+        self._written.update(dict.fromkeys(paths, number))
+        self._stamps = None
 
     def expect_use_of(self, names: set[str]) -> None:
         """Lists the current directory if it has such a file. Each process would otherwise start just to ask for it."""
@@ -163,11 +170,12 @@ class ProjectFiles:
         now = {path: self.entries.get(path, (GONE,)) for path in sorted(paths)}
         self._changes = {path: entry for path, entry in now.items() if path in self._changes or base.get(path) != entry}
         # A warm process still has what its calls have written, also if this program has undone that.
-        for path, number in self.written.items():
+        for path, number in self._written.items():
             if path in self.entries or not os.path.lexists(path):
                 self._changes[path] = (*(*self.entries.get(path, (GONE,)), 0, 0, 0)[:4], number)
         if not self._base[1] or len(pickle.dumps(self._changes, 4)) > room:
-            self.written.clear()
+            self.generation += bool(self._written)
+            self._written.clear()
             self._base, self._changes = (self.entries, pickle.dumps(dict(sorted(self.entries.items())), 4)), {}
         return self._base[1], self._changes
 
