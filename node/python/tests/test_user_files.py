@@ -64,17 +64,36 @@ class WayBack(PoolCase):
         from pathlib import Path
         def scratch(names):
             for name in names: Path(name).write_text("1"); os.remove(name)
-        def present(names): return sum(os.path.exists(name) for name in names)
+        def present(names): return sum(os.path.getsize(name) == 12_000 for name in names), os.environ["PROCESS"]
+        def name_process(): os.environ["PROCESS"] = os.urandom(8).hex()
         names = [f"f{number}" for number in range(30)]
-        pool = rc_node.Executor(warm="5s")
+        pool = rc_node.Executor(warm="1m", initializer=name_process)
+        processes = set()
         # The executor looks again at files that have only just changed.
         time.sleep(0.2)
         # The others are too many to travel as changes.
         for some in (names[:1], names[1:]):
             pool.submit(scratch, some).result()
-            print(pool.submit(present, some).result())
+            count, process = pool.submit(present, some).result()
+            processes.add(process)
+            print(count, len(processes))
         """
-        self.assertEqual(self.output(code, {f"f{number}": 12_000 for number in range(30)}), ["1", "29"])
+        self.assertEqual(self.output(code, {f"f{number}": 12_000 for number in range(30)}), ["1 1", "29 1"])
+
+    def test_a_warm_process_lacks_the_results_that_the_caller_has_removed(self):
+        code = """
+        from pathlib import Path
+        def render(turn):
+            earlier = len(list(Path().glob("frame*")))
+            for number in range(300): Path(f"frame-{turn}-{number}-" + "x" * 200).touch()
+            return earlier
+        pool = rc_node.Executor(warm="5s")
+        # In the end, the names are too many to travel as changes.
+        for turn in range(6):
+            print(pool.submit(render, turn).result())
+            for frame in Path().glob("frame*"): frame.unlink()
+        """
+        self.assertEqual(self.output(code), ["0"] * 6)
 
     def test_a_file_above_64_mib_is_a_file_to_every_program(self):
         code = """

@@ -48,15 +48,17 @@ class WriteConflict(RemoteError):
     path: str
 
 
-def write(reported: Sequence[tuple[Any, ...]], journal: RunJournal, backup: bool = True) -> None:
-    """Raises ``WriteConflict``, and does nothing, if the call has built on content that has changed since."""
+def write(reported: Sequence[tuple[Any, ...]], journal: RunJournal, backup: bool = True) -> list[str]:
+    """Returns the changed paths. Raises ``WriteConflict``, and does nothing, if the call has built on content that has
+    changed since."""
     global writes
     changes = [FileChange(*change) for change in reported]
     if not changes:
-        return
+        return []
 
     with _project.lock, journal.writing():
-        writer = ChangeWriter(_without_scratch(changes), journal)
+        changes = _without_scratch(changes)
+        writer = ChangeWriter(changes, journal)
         writer.check()
         writes += 1
         try:
@@ -65,6 +67,7 @@ def write(reported: Sequence[tuple[Any, ...]], journal: RunJournal, backup: bool
             writer.discard()
             raise
         writer.commit()
+    return [change.path for change in changes]
 
 
 def _without_scratch(changes: list[FileChange]) -> list[FileChange]:

@@ -220,10 +220,10 @@ class JobPacker:
         if not changes:
             return
         with _project.lock:
-            _changes.write(changes, self._journal, self._options.backup)
+            paths = _changes.write(changes, self._journal, self._options.backup)
             self._has_written = True
-            if self._options.warm:
-                call.setting.project.note_written([path for path, *_ in changes], _changes.writes)
+            if self._options.warm and paths:
+                call.setting.project.note_written(paths, _changes.writes)
 
     def grant(self, call: PreparedCall, path: str, is_shared: bool, tree_bytes: int | None) -> None:
         """Sends a path with the next try of a call, or raises. A file that two calls have needed goes with all."""

@@ -139,7 +139,7 @@ class ProjectFiles:
             self._temporary, self._stamps = self._temporary | temporary, None
 
     def note_written(self, paths: list[str], number: int) -> None:
-        """Notes the changes of a warm process. Its copy differs from now on, even if no file has changed here."""
+        """Notes the changes of a warm process. Its copy may differ from now on, even if this program undoes them."""
         self._written.update(dict.fromkeys(paths, number))
         self._stamps = None
 

@@ -63,6 +63,8 @@ class ProjectCopy:
         #: The paths that calls have read or looked for, and those that this call has replaced without a look.
         self._seen: set[str] = set()
         self._replaced: set[str] = set()
+        #: The caller's files that calls have replaced and then removed. The caller may keep them.
+        self._scratch: set[str] = set()
         self._databases: set[str] = set()
         self._opened: set[str] = set()
         #: The time of the last look, and the paths that were given a mode since, each with bits that it lacks.
@@ -91,6 +93,12 @@ class ProjectCopy:
                 self._entries[path] = entries[path]
                 self._write(path, *(entries[path][:4] if can_ask or entries[path][0] != CLOSED else (DIRECTORY,)))
         self.guard.is_on = True
+
+    def restore_scratch(self) -> None:
+        """Brings back the files whose names calls have used for scratch. If the caller has removed one, its job says so."""
+        absent = [path for path in self._scratch if path in self._entries and path not in self._known]
+        self._scratch = set()
+        self.update({path: self._entries.pop(path) for path in absent if os.path.dirname(path) in self._known})
 
     def undo(self) -> None:
         """Restores the entries that have changed, and forgets all other changes."""
@@ -466,6 +474,7 @@ class ProjectCopy:
         changes: list[tuple[Any, ...]] = [
             (path, GONE, self._base(path), path in self._replaced, None, None, path in read, True) for path in gone
         ]
+        self._scratch.update(self._replaced.intersection(gone))
         dates = {about[2] for about in self._known.values()}
         for path in gone:
             self._hashes[path] = None

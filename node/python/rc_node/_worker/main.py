@@ -120,6 +120,7 @@ class CallRunner:
         self.files.effects.may_write = job.get("may_write", False)
         self.files.trees = job["trees"]
         base = {} if self.job else pickle.loads(self.part(job["project"]))
+        self.files.restore_scratch()
         self.files.update({**base, **job["changes"]}, can_ask=not job["is_task"])
         sys.path[:0] = [path for path in (self.files.prefix + path for path in job["path"]) if path not in sys.path]
         variables = self.state.loads(job["variables"])
