@@ -3,7 +3,7 @@
 use super::{EngineError, NodeLaunchError, NodeLauncher};
 use rc_node_config::DaemonConfig;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -14,8 +14,8 @@ const RUNTIME_END_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct NodeThread {
     stop: oneshot::Sender<()>,
-    /// Its sender is dropped when the node has ended, or lingers.
-    ended: mpsc::Receiver<()>,
+    /// Its sender is dropped when the node has ended, or lingers. The mutex lets threads share an `EmbeddedNode`.
+    ended: Mutex<mpsc::Receiver<()>>,
 }
 
 impl NodeThread {
@@ -34,7 +34,7 @@ impl NodeThread {
             .map_err(NodeLaunchError::Threads)?;
 
         match start.await {
-            Ok(Ok(())) => Ok(Self { stop, ended }),
+            Ok(Ok(())) => Ok(Self { stop, ended: Mutex::new(ended) }),
             Ok(Err(error)) => Err(error),
             Err(_) => Err(NodeLaunchError::Engine(EngineError::Failed("its thread ended unexpectedly".to_owned()))),
         }
@@ -44,7 +44,7 @@ impl NodeThread {
     pub fn stop(self) {
         // The thread may have ended already.
         let _ = self.stop.send(());
-        let _ = self.ended.recv();
+        let _ = self.ended.into_inner().unwrap_or_else(PoisonError::into_inner).recv();
     }
 }
 
