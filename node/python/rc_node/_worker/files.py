@@ -95,7 +95,7 @@ class ProjectCopy:
         self.guard.is_on = True
 
     def restore_scratch(self) -> None:
-        """Brings back the files whose names calls have used for scratch. If the caller has removed one, its job says so."""
+        """Brings back the files whose names calls have used for scratch. A job says if the caller has removed one."""
         absent = [path for path in self._scratch if path in self._entries and path not in self._known]
         self._scratch = set()
         self.update({path: self._entries.pop(path) for path in absent if os.path.dirname(path) in self._known})
