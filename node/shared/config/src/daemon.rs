@@ -27,8 +27,6 @@ pub struct DaemonConfig {
     pub can_restart: bool,
     /// Whether the owner has set the number of tasks at once.
     pub has_task_limit: bool,
-    /// The private paths that every job with `--with local` may read. The client reads them from the file for each job.
-    pub local_dirs: Vec<PathBuf>,
 }
 
 impl DaemonConfig {
@@ -52,7 +50,6 @@ impl DaemonConfig {
             file: None,
             can_restart: false,
             has_task_limit: false,
-            local_dirs: Vec::new(),
         }
     }
 }

@@ -29,6 +29,23 @@ macro_rules! settings {
         #[serde(deny_unknown_fields, default)]
         pub struct SettingsLayer { $($(#[$($flag)*])* pub $field: Option<$type>,)+ }
 
+        /// All keys of the file. Programs may write a `SettingsLayer` with all its fields, so later keys stand only here.
+        /// The flags give `config set` the keys and their types.
+        #[derive(Args, Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        pub(crate) struct FileSettings {
+            $($(#[$($flag)*])* $field: Option<$type>,)+
+            /// The private paths that every job with `--with local` may read.
+            #[arg(long, value_name = "PATH")]
+            pub(crate) local_dirs: Vec<String>,
+        }
+
+        impl FileSettings {
+            pub(crate) fn into_layer(self) -> SettingsLayer {
+                SettingsLayer { $($field: self.$field,)+ }
+            }
+        }
+
         impl SettingsLayer {
             /// Merges two layers: settings of this one take precedence over those of `lower`.
             #[must_use]
@@ -143,12 +160,6 @@ settings! {
     #[arg(long, value_name = "PATH", value_delimiter = ',')]
     software: Vec<String> = "RC_NODE_SOFTWARE"
         => |to, texts| to.node.software = values::paths("software", texts)?,
-
-    /// A private file or directory that your commands with --with local may read without a question; only in the file
-    // The flag gives `config set` the key and its type.
-    #[arg(long, value_name = "PATH", value_parser = only_in_file, hide = true)]
-    local_dirs: Vec<String>
-        => |to, texts| to.local_dirs = values::paths("local-dirs", texts)?,
 
     /// Maximum disk space for the software that tasks name with --with, e.g. 20GiB
     #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.packages.bytes_max))]
@@ -319,11 +330,6 @@ impl SettingsLayer {
         config.node.policy.iter().try_for_each(values::check_policy)?;
         Ok(config)
     }
-}
-
-/// Refuses the flag of a setting that the node does not read.
-fn only_in_file(_: &str) -> Result<String, &'static str> {
-    Err("this setting belongs in the configuration file; use `rc-node config set`")
 }
 
 /// An invalid environment variable.

@@ -21,7 +21,7 @@ mod values;
 mod tests;
 
 pub use daemon::DaemonConfig;
-pub use file::{FileError, read_file};
+pub use file::{FileError, LocalDirs, read_file};
 pub use hooks::TaskHooks;
 pub use http::{HttpSetting, PageReach};
 pub use layer::{EnvError, SettingsLayer, read_env, unknown_variables};

@@ -188,7 +188,7 @@ mod tests {
         let command = CliArgs::command();
         let options = command.find_subcommand("run").expect("a verb").get_arguments();
         let mut seen = 0;
-        for option in options.filter(|option| !option.is_global_set() && option.get_id() != "local_dirs") {
+        for option in options.filter(|option| !option.is_global_set()) {
             let name = format!("--{}", option.get_long().expect("an option"));
             if name == "--help" {
                 continue;

@@ -3,34 +3,27 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use rc_node_config::{SettingsLayer, read_file};
+use rc_node_config::edit::ConfigFile;
 
 /// The paths in this configuration file.
 pub(super) fn read(config_file: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
-    checked(read_file(config_file, false)?.local_dirs)
-}
-
-fn checked(local_dirs: Option<Vec<String>>) -> Result<Vec<PathBuf>, Box<dyn Error>> {
-    if local_dirs.is_none() {
-        return Ok(Vec::new());
-    }
-    let layer = SettingsLayer { local_dirs, name: Some("device".to_owned()), ..SettingsLayer::default() };
-    Ok(layer.resolve(PathBuf::new(), None)?.local_dirs)
+    let file = ConfigFile::open(config_file, false)?;
+    Ok(file.local_dirs(&file.text)?.paths)
 }
 
 /// Adds a path to the setting.
 #[cfg(target_os = "linux")]
 pub(super) fn add(config_file: &Path, path: &Path) -> Result<(), Box<dyn Error>> {
-    use rc_node_config::edit::{ConfigFile, SettingKey};
+    use rc_node_config::edit::SettingKey;
 
     let file = ConfigFile::open(config_file, true)?;
-    let mut dirs = file.settings(&file.text)?.local_dirs.unwrap_or_default();
+    let mut dirs = file.local_dirs(&file.text)?.typed;
     dirs.push(path.to_string_lossy().into_owned());
 
     // TOML reads a list of JSON strings. `SettingKey::to_toml` would split a path at its commas.
     let text = file.text.with(&SettingKey::find("local_dirs")?, Some(&serde_json::to_string(&dirs)?));
     let text = text.ok_or("that part of the file needs an editor")?;
-    checked(file.settings(&text)?.local_dirs)?;
+    file.local_dirs(&text)?;
     Ok(file.save(&text)?)
 }
 
