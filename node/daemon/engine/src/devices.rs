@@ -13,7 +13,8 @@ use rc_node_device::policy::{DeviceOrder, OrderError, OrderSender, PolicyHandle,
 use rc_node_model::api::{ClusterView, DeviceNames, InvalidRequest, PeerView, PolicyView, ReasonView, distinct};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
-use rc_node_model::routes::{CheckedView, CheckupView, DeviceNameView, HeardView, OrderOutcome};
+use rc_node_model::routes::{CheckedView, CheckupView, DeviceNameView, HandlerFingerprints, HeardView, OrderOutcome};
+use rc_node_model::task_types::handler_notes;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Blocked, DeviceId};
 use std::time::Duration;
@@ -47,6 +48,14 @@ impl<N: NodeApi> DeviceOperations<'_, N> {
             view.let_in_by = by.map(|by| by.to_string());
         }
         Ok(views)
+    }
+
+    /// The versions of the handlers on the devices that state any.
+    pub async fn handler_fingerprints(&self) -> Result<HandlerFingerprints, ApiProblem> {
+        let peers = self.cluster.node().peers().await?;
+        let records = peers.iter().filter_map(|peer| Some((peer.id, peer.record.as_ref()?)));
+        let versions = records.map(|(id, record)| (id.to_string(), handler_notes::fingerprints(&record.capacity)));
+        Ok(versions.filter(|(_, of_device)| !of_device.is_empty()).collect())
     }
 
     /// The state of the cluster, as this device sees it.

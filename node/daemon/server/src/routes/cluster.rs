@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use rc_node_engine::handle::NodeApi;
 use rc_node_model::api::{ClusterView, PeerView};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::routes::{self, RestartDrainView, TicketView};
+use rc_node_model::routes::{self, HandlerFingerprints, RestartDrainView, TicketView};
 use serde_json::{Value, json};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
@@ -18,6 +18,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::RESTART_DRAIN, drain::<N>);
     table.add(routes::RESTART_IDLE, drain_if_idle::<N>);
     table.add(routes::PEERS, peers::<N>);
+    table.add(routes::FINGERPRINTS, fingerprints::<N>);
     table.add(routes::CLUSTER, status::<N>);
     table.add(routes::HEALTH, healthz::<N>);
     table.add(routes::READINESS, readyz::<N>);
@@ -25,6 +26,10 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 
 pub(super) async fn peers<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<PeerView>>, ApiProblem> {
     Ok(Json(app.devices().list_peers().await?))
+}
+
+async fn fingerprints<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<HandlerFingerprints>, ApiProblem> {
+    Ok(Json(app.devices().handler_fingerprints().await?))
 }
 
 pub(super) async fn status<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<ClusterView>, ApiProblem> {

@@ -63,9 +63,6 @@ pub struct PeerView {
     pub queued_tasks: Option<u32>,
     pub max_concurrent_tasks: Option<u32>,
     pub task_types: Vec<String>,
-    /// The versions of its own handlers, by task type.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub fingerprints: BTreeMap<String, String>,
     /// Task types that it does not run, and why.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lacks: BTreeMap<String, String>,
@@ -295,7 +292,6 @@ impl PeerView {
             queued_tasks: Some(record.queued_tasks),
             max_concurrent_tasks: Some(capacity.max_concurrent_tasks),
             task_types: list(&capacity.task_types),
-            fingerprints: crate::task_types::handler_notes::fingerprints(capacity),
             lacks: capacity.lacks.iter().map(|(name, why)| (name.clone(), why.word().to_owned())).collect(),
             permissions: crate::conventions::granted(&capacity.permissions),
             sandbox_level: Some(capacity.sandbox_level),

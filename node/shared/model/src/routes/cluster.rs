@@ -21,6 +21,8 @@ routes! {
     NEARBY: Quick = GET "/v1/nearby" () -> NearbyView;
     /// All devices of the cluster.
     PEERS: Quick = GET "/v1/peers" () -> Vec<PeerView>;
+    /// The versions of the devices' own handlers, by the id of the device and by task type.
+    FINGERPRINTS: Quick = GET "/v1/fingerprints" () -> HandlerFingerprints;
     /// Pauses or drains a device, or ends that.
     ORDER: Quick = POST "/v1/peers/{device}/{order}" (; PauseRequest) -> OrderOutcome;
     /// The limits of this device's owner, and whether it works.
@@ -50,6 +52,9 @@ routes! {
     /// Whether the node accepts tasks.
     READINESS: Open = GET "/readyz" () -> Value;
 }
+
+/// The versions of handlers, by the id of the device and by task type.
+pub type HandlerFingerprints = BTreeMap<String, BTreeMap<String, String>>;
 
 /// The work that a restart waits for.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use crate::output::{ColourRole, FormatPrinter, OutputStyle, StyledCell, TableFit
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::ModuleKind;
-use rc_node_model::routes::PEERS;
+use rc_node_model::routes::{FINGERPRINTS, HandlerFingerprints, PEERS};
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::WhyNot;
 use serde::Serialize;
@@ -97,7 +97,8 @@ pub(crate) async fn task(paths: &NodePaths, args: TaskArgs) -> Result<u8, CliErr
 
     let mut session = NodeSession::daemon(paths).await?;
     let peers = session.client.call(PEERS.call()).await?;
-    let mut rows = rows(&peers);
+    let fingerprints = session.call_if_known(FINGERPRINTS.call()).await?.unwrap_or_default();
+    let mut rows = rows(&peers, &fingerprints);
     let modules: BTreeSet<String> =
         catalog::list::<ModuleKind>(&mut session).await?.into_iter().map(|entry| entry.name).collect();
     // A device that runs `wasm` tasks runs the registered modules, too.
@@ -113,7 +114,7 @@ pub(crate) async fn task(paths: &NodePaths, args: TaskArgs) -> Result<u8, CliErr
     Ok(ExitKind::Ok.code())
 }
 
-fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
+fn rows(peers: &[PeerView], fingerprints: &HandlerFingerprints) -> Vec<TypeRow> {
     let known = BUILT_IN.iter().map(|known| known.name.to_owned());
     let reported = peers.iter().flat_map(|peer| peer.task_types.iter().cloned());
     let types: BTreeSet<String> = known.chain(reported).collect();
@@ -123,7 +124,7 @@ fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
             match why_not(peer, &row.task_type) {
                 None => {
                     row.devices.push(peer.shown_name().to_owned());
-                    if let Some(fingerprint) = peer.fingerprints.get(&row.task_type) {
+                    if let Some(fingerprint) = fingerprints.get(&peer.id).and_then(|its| its.get(&row.task_type)) {
                         row.fingerprints.insert(peer.shown_name().to_owned(), fingerprint.clone());
                     }
                 }
@@ -244,7 +245,7 @@ mod tests {
         let guest = PeerView { membership: Some("submit-only".to_owned()), ..peer("tablet", &["echo"], "idle") };
         let nas = peer("nas", &["echo", "command", "fibonacci"], "idle");
         let peers = [nas, paused, peer("old", &["echo"], "dead"), guest];
-        let rows = rows(&peers);
+        let rows = rows(&peers, &HandlerFingerprints::new());
         let row = |name: &str| rows.iter().find(|row| row.task_type == name).unwrap();
         let why = |row: &TypeRow| row.without.iter().map(|without| without.why.field()).collect::<Vec<_>>();
         assert_eq!(row("echo").devices, ["nas"]);
