@@ -105,3 +105,18 @@ with start_worker(shop.app, pool="custom", perform_ping_check=False):
     os._exit(0)'
     rm shop.py
 }
+
+# with_own_program NAME: gives the shell, and no device, a program that prints 1.
+with_own_program() {
+    mkdir -p ../own
+    printf '#!/bin/sh\necho 1\n' >"../own/$1"
+    chmod +x "../own/$1"
+    PATH=$PATH:${PWD%/*}/own
+}
+
+# with_warm_pool CODE: runs Python code in which `call(function)` returns a result from a warm process.
+with_warm_pool() {
+    printf 'import os, time, rc_node\npool = rc_node.Executor(warm="9s")\ncall = lambda f: pool.submit(f).result()\n%b\n' "$1" >main.py
+    /usr/bin/python3 main.py
+    rm main.py
+}
