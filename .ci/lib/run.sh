@@ -21,11 +21,21 @@ continue_in_mirror() {
 
     # Cargo never removes old builds.
     [ "$(du -sm "$CARGO_TARGET_DIR" | cut -f 1)" -lt 40000 ] || find "$CARGO_TARGET_DIR" -mindepth 1 -delete
-    .ci/mirror "$mirror"
+    .ci/mirror "$mirror" || replace_mirror "$mirror"
     # The copy has no branches.
     [ -z "${RC_CI_BASE:-}" ] || RC_CI_BASE=$(git rev-parse --verify "$RC_CI_BASE")
     echo "== checking a copy of this clone in $mirror"
     exec bash "$mirror/.ci/run" "$@"
+}
+
+# A killed run, or a cleaner of temporary files, can leave a copy that git cannot update.
+replace_mirror() {
+    [[ -O $1 && ! -L $1 ]] || { echo "cannot copy this clone to $1; set RC_CI_MIRRORS to another directory" >&2 && exit 1; }
+    local aside
+    aside=$(mktemp -d "${1%/*}/rc-node-damaged-XXXX")
+    mv "$1" "$aside"
+    echo "== moved the damaged copy to $aside"
+    .ci/mirror "$1"
 }
 
 begin_run() {

@@ -49,6 +49,21 @@ fn only_files_that_differ_get_new_dates() {
 
 #[test]
 #[ignore = "needs git, bash and flock"]
+fn a_damaged_copy_is_moved_aside_and_made_again() {
+    check(
+        r#".ci/run lints; mirror=$(echo $RC_CI_MIRRORS/rc-node-ci-*)
+        for damage in 'rm .git/clone-index' 'touch .git/index.lock' 'rm .git/HEAD' 'rm -r .git'; do
+            (cd $mirror; touch finding; $damage)
+            .ci/run lints; diff -rx .git . $mirror
+        done
+        test $(find ../rc-node-damaged-* -name finding | wc -l) = 4
+        rm -r $mirror; mkdir ../elsewhere; ln -s elsewhere $mirror
+        if .ci/run lints 2>$log; then exit 1; fi; grep RC_CI_MIRRORS $log; test -L $mirror; rmdir ../elsewhere"#,
+    );
+}
+
+#[test]
+#[ignore = "needs git, bash and flock"]
 fn a_plain_run_has_the_same_tests_for_each_commit_and_those_of_changed_files() {
     check(
         r##"tests() { for n in $(seq 30); do printf '#[%s = "needs root"]\nfn %s() {}\n' ignore $1_$n; done >$1.rs; }
