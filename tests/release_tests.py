@@ -4,7 +4,6 @@ A test that fails here shows that a program of that release is broken. List it o
 something that no program can rely on.
 """
 
-import importlib
 import sys
 import unittest
 from collections.abc import Iterator
@@ -76,9 +75,6 @@ LEFT_OUT: dict[str, dict[str, str]] = {
     },
 }
 
-#: The private modules that the tests of a release import, and that are in `rc_node._pool` today.
-MOVED = ["_archive_cache", "_ignore", "_job", "_packages", "_second_try"]
-
 
 def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
     for test in suite:
@@ -88,9 +84,6 @@ def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
 def main(release: str, module: str) -> int:
     def counts(name: str) -> bool:
         return not any(part in name for part in LEFT_OUT[release])
-
-    for moved in MOVED:
-        sys.modules[f"rc_node.{moved}"] = importlib.import_module(f"rc_node._pool.{moved}")
 
     found = cases(unittest.defaultTestLoader.loadTestsFromName(module)) if counts(module) else []
     result = unittest.TestResult()
