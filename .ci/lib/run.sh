@@ -34,8 +34,15 @@ replace_mirror() {
     local aside
     aside=$(mktemp -d "${1%/*}/rc-node-damaged-XXXX")
     mv "$1" "$aside"
-    echo "== moved the damaged copy to $aside"
-    .ci/mirror "$1"
+    if .ci/mirror "$1"; then
+        echo "== moved the damaged copy to $aside"
+    else
+        # The cause is not in the copy. Its dates spare the next run a build.
+        rm -rf "$1"
+        mv "$aside/${1##*/}" "$1"
+        rmdir "$aside"
+        exit 1
+    fi
 }
 
 begin_run() {

@@ -56,7 +56,9 @@ fn a_damaged_copy_is_moved_aside_and_made_again() {
             (cd $mirror; touch finding; $damage)
             .ci/run lints; diff -rx .git . $mirror
         done
-        test $(find ../rc-node-damaged-* -name finding | wc -l) = 4
+        git checkout -q --orphan without-commit; touch $mirror/finding
+        if .ci/run lints; then exit 1; fi; test -e $mirror/finding
+        test $(find ../rc-node-damaged-* -name finding | wc -l) = 4; commit
         rm -r $mirror; mkdir ../elsewhere; ln -s elsewhere $mirror
         if .ci/run lints 2>$log; then exit 1; fi; grep RC_CI_MIRRORS $log; test -L $mirror; rmdir ../elsewhere"#,
     );
