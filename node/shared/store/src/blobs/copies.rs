@@ -10,9 +10,10 @@ use super::repository::BlobRepository;
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::wire::{self, BlobWireRequest, BlobWireStatus, CopyPurpose};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
+use rc_node_base::blobs::BlobError;
 use rc_node_base::locks::locked;
 use rc_node_streams::network::PeerStream;
-use rc_scheduler::{BlobRef, DeviceId};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::pin::pin;
@@ -337,7 +338,23 @@ impl BlobRepository {
             Ok(hashes.iter().all(|hash| store.expect_copy(hash).is_some()))
         };
 
-        match self.blocking(keep).await {
+        self.check_copies(keep).await
+    }
+
+    /// Syncs a copy that a record has wanted before it arrived. It gives way as soon as no task needs it.
+    pub(super) async fn sync_claimed_copy(&self, hash: BlobHash) -> BlobWireStatus {
+        let store = Arc::clone(&self.inner().store);
+        let sync = move || {
+            store.make_all_durable(&[hash])?;
+            Ok(store.touch(&hash).is_some())
+        };
+
+        self.check_copies(sync).await
+    }
+
+    /// The answer to a peer, from a blocking function that says whether its copies are here.
+    async fn check_copies(&self, check: impl FnOnce() -> Result<bool, BlobError> + Send + 'static) -> BlobWireStatus {
+        match self.blocking(check).await {
             Ok(true) => BlobWireStatus::Here,
             Ok(false) | Err(_) => BlobWireStatus::Absent,
         }

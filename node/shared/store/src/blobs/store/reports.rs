@@ -161,6 +161,11 @@ impl BlobStore {
         self.index().refs.tasks.get(&task).is_some_and(|blobs| blobs.is_of_batch)
     }
 
+    /// Whether any record wants a copy of the blob on this disk.
+    pub(in crate::blobs) fn is_wanted(&self, hash: &BlobHash) -> bool {
+        self.index().refs.is_wanted(hash)
+    }
+
     pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
         let is_wanted = |(blob, kind): &(BlobRef, ClaimKind)| {
             blob.hash == *hash && matches!(kind, ClaimKind::OpenNamedInput | ClaimKind::Result)

@@ -1,6 +1,7 @@
 //! Tests of how many copies of a blob a cluster makes, with stores on a network of pipes and a paused clock.
 
 use super::{MIB, data, device, put};
+use crate::blobs::refs::{ClaimKind, TaskStage};
 use crate::blobs::{BlobRepository, StoreLimits, TaskBlobs, copy_time, encode_list};
 use async_trait::async_trait;
 use rc_node_streams::network::{PeerNetwork, PeerStream};
@@ -250,6 +251,26 @@ async fn the_second_of_two_devices_fetches_and_so_does_one_among_older_versions(
         seconds(5).await;
         assert_eq!(cluster.having(blob).len(), count);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_an_older_version_asks_for_after_the_record_gives_way_when_its_task_has_ended() {
+    let cluster = TestCluster::new(&[ROOMY; 2]);
+    // The first device then asks as 0.1.0 does.
+    cluster.network.state().older.insert(device(1));
+    let after_record = cluster.put(&[0], LARGE, 0).await;
+    let before_record = cluster.put(&[0], LARGE, 1).await;
+    let shared_with_next_task = cluster.put(&[0, 1], LARGE, 2).await;
+    let inputs = [after_record, shared_with_next_task];
+    cluster.record(0, &inputs, &[0, 1]);
+
+    let copies = [after_record, before_record, shared_with_next_task];
+    assert_eq!(cluster.stores[0].replicate_to(&copies, &[device(1)], WITHIN).await, [device(1)].into());
+
+    let second = &cluster.stores[1];
+    second.refer(TaskId([0; 16]), TaskBlobs::claiming(TaskStage::Ended, ClaimKind::EndedNamedInput, &inputs));
+    second.prune().await;
+    assert_eq!(copies.map(|blob| second.is_whole(&blob.hash)), [false, true, true]);
 }
 
 #[tokio::test(start_paused = true)]
