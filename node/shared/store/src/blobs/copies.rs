@@ -10,10 +10,9 @@ use super::repository::BlobRepository;
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::wire::{self, BlobWireRequest, BlobWireStatus, CopyPurpose};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
-use rc_node_base::blobs::BlobError;
 use rc_node_base::locks::locked;
 use rc_node_streams::network::PeerStream;
-use rc_scheduler::{BlobHash, BlobRef, DeviceId};
+use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::pin::pin;
@@ -300,7 +299,8 @@ impl BlobRepository {
             // The semaphore is never closed.
             let _turn = self.inner().holding.acquire().await;
             stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await?;
-            Ok(self.keep_copies(blobs, purpose).await)
+            let has_record = false;
+            Ok(self.keep_copies(blobs, purpose, has_record).await)
         });
 
         let bytes_in = || self.inner().counters.bytes_in.load(Ordering::Relaxed);
@@ -327,34 +327,25 @@ impl BlobRepository {
         wire::send_status(stream, status).await
     }
 
-    /// Protects copies that have been fetched for a peer, and syncs them as one group if the peer counts on them.
-    pub(super) async fn keep_copies(&self, blobs: &[BlobRef], purpose: CopyPurpose) -> BlobWireStatus {
+    /// Keeps copies that have been fetched for a peer, and syncs them as one group if the peer counts on them. Unless
+    /// `has_record`, they are protected until the record of their task arrives.
+    pub(super) async fn keep_copies(
+        &self,
+        blobs: &[BlobRef],
+        purpose: CopyPurpose,
+        has_record: bool,
+    ) -> BlobWireStatus {
         let store = Arc::clone(&self.inner().store);
         let hashes = Vec::from_iter(blobs.iter().map(|blob| blob.hash));
         let keep = move || {
             if purpose == CopyPurpose::SecondDisk {
                 store.make_all_durable(&hashes)?;
             }
-            Ok(hashes.iter().all(|hash| store.expect_copy(hash).is_some()))
+            let find = |hash| if has_record { store.touch(hash) } else { store.expect_copy(hash) };
+            Ok(hashes.iter().all(|hash| find(hash).is_some()))
         };
 
-        self.check_copies(keep).await
-    }
-
-    /// Syncs a copy that a record has wanted before it arrived. It gives way as soon as no task needs it.
-    pub(super) async fn sync_claimed_copy(&self, hash: BlobHash) -> BlobWireStatus {
-        let store = Arc::clone(&self.inner().store);
-        let sync = move || {
-            store.make_all_durable(&[hash])?;
-            Ok(store.touch(&hash).is_some())
-        };
-
-        self.check_copies(sync).await
-    }
-
-    /// The answer to a peer, from a blocking function that says whether its copies are here.
-    async fn check_copies(&self, check: impl FnOnce() -> Result<bool, BlobError> + Send + 'static) -> BlobWireStatus {
-        match self.blocking(check).await {
+        match self.blocking(keep).await {
             Ok(true) => BlobWireStatus::Here,
             Ok(false) | Err(_) => BlobWireStatus::Absent,
         }

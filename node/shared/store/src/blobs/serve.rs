@@ -68,8 +68,7 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
         }
         BlobWireRequest::Hold { blob, wait } => {
             // A node of 0.1.0 also asks a device that has just stored the task's record, and so still lacks the blob.
-            // A request for a blob that is here may be for another task, whose record is still to come.
-            let follows_record = blobs.inner().store.is_wanted(&blob.hash) && !blobs.is_whole(&blob.hash);
+            let has_record = blobs.inner().store.lacks_input_from(peer, &blob.hash);
             let held = timeout(wait, async {
                 // The semaphore is never closed.
                 let _turn = blobs.inner().holding.acquire().await;
@@ -83,8 +82,7 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
             };
 
             let status = match held {
-                Ok(Ok(_)) if follows_record => blobs.sync_claimed_copy(blob.hash).await,
-                Ok(Ok(_)) => blobs.keep_copies(&[blob], CopyPurpose::SecondDisk).await,
+                Ok(Ok(_)) => blobs.keep_copies(&[blob], CopyPurpose::SecondDisk, has_record).await,
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");

@@ -261,16 +261,24 @@ async fn a_copy_that_an_older_version_asks_for_after_the_record_gives_way_when_i
     let after_record = cluster.put(&[0], LARGE, 0).await;
     let before_record = cluster.put(&[0], LARGE, 1).await;
     let shared_with_next_task = cluster.put(&[0, 1], LARGE, 2).await;
-    let inputs = [after_record, shared_with_next_task];
-    cluster.record(0, &inputs, &[0, 1]);
-
-    let copies = [after_record, before_record, shared_with_next_task];
-    assert_eq!(cluster.stores[0].replicate_to(&copies, &[device(1)], WITHIN).await, [device(1)].into());
+    let shared_with_other_acceptor = cluster.put(&[0], LARGE, 3).await;
 
     let second = &cluster.stores[1];
-    second.refer(TaskId([0; 16]), TaskBlobs::claiming(TaskStage::Ended, ClaimKind::EndedNamedInput, &inputs));
+    let tasks = [(0, vec![after_record, shared_with_next_task]), (2, vec![shared_with_other_acceptor])];
+    let give_records = |stage, kind| {
+        for (acceptor, inputs) in &tasks {
+            let blobs = TaskBlobs { acceptor: Some(device(*acceptor)), ..TaskBlobs::claiming(stage, kind, inputs) };
+            second.refer(TaskId([*acceptor; 16]), blobs);
+        }
+    };
+    give_records(TaskStage::Open, ClaimKind::OpenNamedInput);
+
+    let copies = [after_record, shared_with_other_acceptor, before_record, shared_with_next_task];
+    assert_eq!(cluster.stores[0].replicate_to(&copies, &[device(1)], WITHIN).await, [device(1)].into());
+
+    give_records(TaskStage::Ended, ClaimKind::EndedNamedInput);
     second.prune().await;
-    assert_eq!(copies.map(|blob| second.is_whole(&blob.hash)), [false, true, true]);
+    assert_eq!(copies.map(|blob| second.is_whole(&blob.hash)), [false, true, true, true]);
 }
 
 #[tokio::test(start_paused = true)]
