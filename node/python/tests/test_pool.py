@@ -623,9 +623,9 @@ class Software(PoolCase):
     )
     def test_a_grid_search_runs_on_a_device_without_scikit_learn(self):
         code = """
-        import numpy, sys
+        import numpy, sklearn, sys
         from sklearn import datasets, model_selection, svm
-        def versions(): return numpy.__version__, sys.version_info[:2]
+        def versions(): return sklearn.__version__, numpy.__version__, sys.version_info[:2]
         assert isinstance(pool.submit(versions).exception(), ModuleNotFoundError)
         assert rc_node.Executor(software=["scikit-learn"]).submit(versions).result() == versions()
         def scores():
