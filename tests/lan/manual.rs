@@ -55,8 +55,9 @@ fn is_typed_in(text: &str, command: &str) -> bool {
 fn run_example(topic: &str, example: &PageSession) {
     let inputs = std::fs::read_to_string(repository().join(format!("tests/lan/manual/{topic}.sh"))).unwrap_or_default();
     let flags = inputs.lines().filter_map(|line| line.strip_prefix("# flags: ")).flat_map(str::split_whitespace);
-    let flags: Vec<_> = ["--allow", "command"].into_iter().chain(flags).collect();
-    let lan = Lan::cluster(3, &flags);
+    let flags: Vec<_> = ["--allow", "command"].into_iter().chain(flags).map(str::to_owned).collect();
+    let mut lan = Lan::with_fuse(3);
+    lan.start_cluster(|_| flags.clone());
 
     let host = &lan.hosts[0];
     host.run(&format!("set -e; mkdir job; cd job\n{inputs}"));
