@@ -1,6 +1,6 @@
 //! Blobs through the Rust API (handles and handlers) and through HTTP.
 
-use crate::support::{Cluster, PATIENCE, config, result, stop, task, until, wait};
+use crate::support::{Cluster, PATIENCE, config, eventually, result, stop, task, until, wait};
 use async_trait::async_trait;
 use rc_node::api::{ApiToken, AppState, serve_http, tcp_frontend};
 use rc_node::blobs::BodyBlobs;
@@ -8,7 +8,10 @@ use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
 use rc_node::identity;
 use rc_node::node::Node;
 use serde_json::{Value, json};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -71,6 +74,44 @@ async fn a_handler_reads_a_blob_from_elsewhere_and_leaves_one_that_outlives_its_
     let mut back = first.blobs().load(named.made[0], u64::MAX).await.unwrap();
     back.reverse();
     assert!(back == bytes);
+    stop(nodes).await;
+}
+
+// On one thread, the copy cannot arrive while the submit is being polled.
+#[tokio::test]
+async fn a_copy_that_gives_way_before_its_record_arrives_is_made_again_before_the_answer() {
+    let (_dirs, nodes) = Cluster::start(2).await;
+    let (acceptor, holder) = (nodes[0].handle(), nodes[1].handle());
+    let blob = acceptor.blobs().put(&data(2 << 20)[..], None, u64::MAX).await.unwrap();
+    let holder_has_blob = || holder.blobs().is_whole(&blob.hash);
+    let naming_blob = |task_type| {
+        let mut new = task(task_type, "1");
+        new.spec.blobs.push(blob);
+        vec![new]
+    };
+
+    // No device runs this type, so the task stays open. The submit stands still from the arrival of the copy on.
+    let mut submit = pin!(acceptor.submit(naming_blob("reverse"), None));
+    poll_fn(|context| {
+        if holder_has_blob() {
+            return Poll::Ready(());
+        }
+        assert!(submit.as_mut().poll(context).is_pending(), "the copy comes first");
+        Poll::Pending
+    })
+    .await;
+
+    eventually("the copy gives way when another task with this blob has ended", async || {
+        let other = holder.submit(naming_blob("echo"), Some(1)).await.unwrap();
+        wait(&holder, other.tasks[0]).await;
+        holder.blobs().prune().await;
+        if holder_has_blob() { Err(holder.blobs().describe_kept()) } else { Ok(()) }
+    })
+    .await;
+
+    assert_eq!(submit.await.unwrap().disks, [nodes[0].id(), nodes[1].id()]);
+    holder.blobs().prune().await;
+    assert!(holder_has_blob());
     stop(nodes).await;
 }
 

@@ -208,7 +208,7 @@ impl DriverHandle {
         copies: usize,
         time: Duration,
     ) -> AcceptedTasks {
-        let mut complete = self.share_records(&accepted.tasks, holders).await;
+        let mut complete = self.share_records(&accepted.tasks, named, holders, time).await;
 
         // A holder may fail before it has stored the records. The blobs then go to a device that already has the records.
         // The first of `accepted.disks` is this device, so it is skipped here and kept below.

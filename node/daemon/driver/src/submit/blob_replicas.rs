@@ -3,7 +3,7 @@
 
 use crate::event_loop::state::Driver;
 use crate::handle::DriverHandle;
-use rc_scheduler::{DeviceId, Liveness, SchedulerView, TaskId, TaskSpec, TimeSpan};
+use rc_scheduler::{BlobRef, DeviceId, Liveness, SchedulerView, TaskId, TaskSpec, TimeSpan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -77,10 +77,20 @@ impl Driver {
 }
 
 impl DriverHandle {
-    /// Sends records to devices, and returns the devices that have stored all of the records.
-    pub async fn share_records(&self, tasks: &[TaskId], devices: &BTreeSet<DeviceId>) -> Vec<DeviceId> {
-        let share = |device| async move { self.share_with(tasks.to_vec(), device).await.map(|()| device) };
-        futures_util::future::join_all(devices.iter().copied().map(share)).await.into_iter().flatten().collect()
+    /// Sends records to the `holders` of copies of their blobs, and returns the devices that then have both. A holder
+    /// that has dropped a blob meanwhile gets `time` to fetch it again.
+    pub async fn share_records(
+        &self,
+        tasks: &[TaskId],
+        blobs: &[BlobRef],
+        holders: &BTreeSet<DeviceId>,
+        time: Duration,
+    ) -> Vec<DeviceId> {
+        let share = |holder| async move {
+            self.share_with(tasks.to_vec(), holder).await?;
+            self.blobs().confirm_copies(blobs, holder, time).await.then_some(holder)
+        };
+        futures_util::future::join_all(holders.iter().copied().map(share)).await.into_iter().flatten().collect()
     }
 
     /// Sends records to a device, and waits until it has stored them. Returns `None` if the device makes no progress.

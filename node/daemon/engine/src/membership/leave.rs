@@ -75,7 +75,8 @@ impl NodeHandle {
                 let blob = [handover.blob];
                 let copying = blobs.copying(&blob);
                 let holders = blobs.replicate_among(&blob, handover.copies, handover.candidates, copying.time).await;
-                is_only_here &= self.driver().share_records(&handover.tasks, &holders).await.is_empty();
+                let keepers = self.driver().share_records(&handover.tasks, &blob, &holders, copying.time).await;
+                is_only_here &= keepers.is_empty();
             }
             usize::from(is_only_here)
         };

@@ -182,7 +182,18 @@ impl BlobRepository {
     }
 
     async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
-        match self.hold(peer, blobs, CopyPurpose::SecondDisk, within).await {
+        self.hold_for(peer, blobs, CopyPurpose::SecondDisk, within).await
+    }
+
+    /// Has a peer hold blobs, and returns whether it has all of them.
+    pub(super) async fn hold_for(
+        &self,
+        peer: DeviceId,
+        blobs: &[BlobRef],
+        purpose: CopyPurpose,
+        within: Duration,
+    ) -> bool {
+        match self.hold(peer, blobs, purpose, within).await {
             Ok(BlobWireStatus::Here) => return true,
             Ok(status) => tracing::info!(%peer, blobs = blobs.len(), ?status, "a device did not store a copy of blobs"),
             Err(error) => tracing::info!(%peer, blobs = blobs.len(), %error, "a device did not store a copy of blobs"),
@@ -299,8 +310,7 @@ impl BlobRepository {
             // The semaphore is never closed.
             let _turn = self.inner().holding.acquire().await;
             stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await?;
-            let has_record = false;
-            Ok(self.keep_copies(blobs, purpose, has_record).await)
+            Ok(self.keep_copies(blobs, purpose).await)
         });
 
         let bytes_in = || self.inner().counters.bytes_in.load(Ordering::Relaxed);
@@ -327,20 +337,16 @@ impl BlobRepository {
         wire::send_status(stream, status).await
     }
 
-    /// Keeps copies that have been fetched for a peer, and syncs them as one group if the peer counts on them. Unless
-    /// `has_record`, they are protected until the record of their task arrives.
-    pub(super) async fn keep_copies(
-        &self,
-        blobs: &[BlobRef],
-        purpose: CopyPurpose,
-        has_record: bool,
-    ) -> BlobWireStatus {
+    /// Keeps copies that have been fetched for a peer, and syncs them as one group if the peer counts on them. If the
+    /// record of their task is still to come, they are protected until it arrives.
+    pub(super) async fn keep_copies(&self, blobs: &[BlobRef], purpose: CopyPurpose) -> BlobWireStatus {
         let store = Arc::clone(&self.inner().store);
         let hashes = Vec::from_iter(blobs.iter().map(|blob| blob.hash));
         let keep = move || {
-            if purpose == CopyPurpose::SecondDisk {
+            if purpose != CopyPurpose::Reader {
                 store.make_all_durable(&hashes)?;
             }
+            let has_record = purpose == CopyPurpose::AfterRecords;
             let find = |hash| if has_record { store.touch(hash) } else { store.expect_copy(hash) };
             Ok(hashes.iter().all(|hash| find(hash).is_some()))
         };

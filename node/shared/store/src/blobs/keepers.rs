@@ -1,13 +1,16 @@
-//! Chooses the devices for copies by what they have already: for a submit, and for a device that leaves.
+//! Asks devices what they have already, to choose the devices for copies and to confirm these copies: for a submit, and
+//! for a device that leaves.
 
 use super::background::SHORT_BYTES_MAX;
 use super::copy_watch::{ANSWER_TIME_MAX, KEEPERS};
 use super::repository::BlobRepository;
 use super::survey::{CopyStanding, QUESTIONS_MAX};
+use super::wire::CopyPurpose;
 use futures_util::future::join_all;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 /// Time that a submit waits for a device to say what it has.
@@ -58,6 +61,26 @@ impl BlobRepository {
             answers.into_iter().map(|answers| answers.map_or(u64::MAX, lacking)).zip(devices).collect();
         ranked.sort_by_key(|(lacking, _)| *lacking);
         ranked.into_iter().map(|(_, device)| device).collect()
+    }
+
+    /// Whether a peer has those of the local blobs that tasks still need. It gets the time `within` to fetch those
+    /// that it lacks.
+    ///
+    /// Call it once the peer has stored the records of these tasks. Until then, it may drop a copy to make room.
+    #[doc(hidden)]
+    pub async fn confirm_copies(&self, blobs: &[BlobRef], peer: DeviceId, within: Duration) -> bool {
+        let questions: Vec<_> = blobs.iter().map(|blob| (TaskId::default(), blob.hash)).collect();
+        let answers = match self.survey(peer, &questions, ANSWER_TIME_MAX).await {
+            Ok(answers) => answers,
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => return false,
+            // The peer has gone with its copies, or it has version 0.1.0, which closes the stream.
+            Err(_) => return true,
+        };
+
+        let lacking = blobs.iter().zip(answers).filter(|(_, standing)| *standing < CopyStanding::Has);
+        let mut lacking: Vec<_> = lacking.map(|(blob, _)| *blob).collect();
+        lacking.retain(|blob| self.inner().store.is_needed(&blob.hash));
+        lacking.is_empty() || self.hold_for(peer, &lacking, CopyPurpose::AfterRecords, within).await
     }
 
     /// The blobs that this disk keeps for tasks and that need copies on `devices`; the most urgent first. `unnamed` are

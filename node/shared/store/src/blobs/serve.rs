@@ -69,6 +69,7 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
         BlobWireRequest::Hold { blob, wait } => {
             // A node of 0.1.0 also asks a device that has just stored the task's record, and so still lacks the blob.
             let has_record = blobs.inner().store.lacks_input_from(peer, &blob.hash);
+            let purpose = if has_record { CopyPurpose::AfterRecords } else { CopyPurpose::SecondDisk };
             let held = timeout(wait, async {
                 // The semaphore is never closed.
                 let _turn = blobs.inner().holding.acquire().await;
@@ -82,7 +83,7 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
             };
 
             let status = match held {
-                Ok(Ok(_)) => blobs.keep_copies(&[blob], CopyPurpose::SecondDisk, has_record).await,
+                Ok(Ok(_)) => blobs.keep_copies(&[blob], purpose).await,
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");

@@ -63,7 +63,7 @@ pub(super) enum BlobWireRequest {
     HoldAll {
         /// The length of the list of them that follows.
         bytes: u64,
-        /// Older versions ignore it, and always sync.
+        /// Older versions take a purpose that they do not know for [`CopyPurpose::SecondDisk`].
         purpose: CopyPurpose,
     },
     /// A reader is done with an awaited result. The answer is a status.
@@ -80,6 +80,16 @@ pub(super) enum CopyPurpose {
     SecondDisk = 0,
     /// A client on the peer is about to read them.
     Reader = 1,
+    /// As `SecondDisk`, but the peer has the records of their tasks already, and need not wait for them.
+    AfterRecords = 2,
+}
+
+impl CopyPurpose {
+    /// A number of a later version gets the strongest promise.
+    fn from_bits(bits: u32) -> Self {
+        let known = [Self::Reader, Self::AfterRecords];
+        known.into_iter().find(|purpose| *purpose as u32 == bits).unwrap_or(Self::SecondDisk)
+    }
 }
 
 /// The start of every answer.
@@ -138,11 +148,7 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
         TAKEN => Ok(BlobWireRequest::Taken { hash }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
-        HOLD_ALL => {
-            let is_for_reader = bits == CopyPurpose::Reader as u32;
-            let purpose = if is_for_reader { CopyPurpose::Reader } else { CopyPurpose::SecondDisk };
-            Ok(BlobWireRequest::HoldAll { bytes, purpose })
-        }
+        HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes, purpose: CopyPurpose::from_bits(bits) }),
         _ => Err(invalid("unknown kind of request")),
     }
 }

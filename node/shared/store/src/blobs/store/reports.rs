@@ -176,6 +176,11 @@ impl BlobStore {
         self.index().refs.tasks.get(&task).is_some_and(|blobs| blobs.claims().iter().any(is_wanted))
     }
 
+    /// Whether a task keeps the blob from giving way.
+    pub(in crate::blobs) fn is_needed(&self, hash: &BlobHash) -> bool {
+        !self.index().claimed_as(hash).gives_way()
+    }
+
     pub(in crate::blobs) fn total_bytes(&self, hash: &BlobHash) -> Option<u64> {
         self.index().blobs.get(hash).map(|it| it.bytes.saturating_add(it.list.as_ref().map_or(0, |list| list.bytes)))
     }

@@ -282,6 +282,42 @@ async fn a_copy_that_an_older_version_asks_for_after_the_record_gives_way_when_i
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_copy_is_confirmed_if_the_peer_has_or_takes_all_blobs_that_tasks_need() {
+    let cluster = TestCluster::new(&[ROOMY, ROOMY, 2 * MIB as u64]);
+    let kept = cluster.put(&[0, 1, 2], LARGE, 0).await;
+    let dropped = cluster.put(&[0], LARGE, 1).await;
+    let of_ended_task = cluster.put(&[0], LARGE, 2).await;
+    cluster.record(0, &[kept, dropped], &[0]);
+
+    let first = &cluster.stores[0];
+    assert!(first.confirm_copies(&[kept, of_ended_task], device(1), WITHIN).await);
+    assert_eq!((cluster.moved(), cluster.network.state().streams), (0, 1));
+
+    cluster.record(0, &[kept, dropped], &[1, 2]);
+    let blobs = [kept, dropped, of_ended_task];
+    assert!(first.confirm_copies(&blobs, device(1), WITHIN).await);
+    assert!(!first.confirm_copies(&blobs, device(2), WITHIN).await, "it is full");
+    assert_eq!((cluster.having(dropped), cluster.having(of_ended_task)), (vec![0, 1], vec![0]));
+
+    // The new copy waits for no further record.
+    let ended = TaskBlobs::claiming(TaskStage::Ended, ClaimKind::EndedNamedInput, &[kept, dropped]);
+    cluster.stores[1].refer(TaskId([0; 16]), ended);
+    cluster.stores[1].prune().await;
+    assert_eq!(cluster.having(dropped), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_version_is_not_asked_again_for_each_blob_that_it_has_taken() {
+    let cluster = TestCluster::new(&[ROOMY; 2]);
+    cluster.network.state().older.insert(device(1));
+    let blob = cluster.put(&[0, 1], LARGE, 0).await;
+    cluster.record(0, &[blob], &[0, 1]);
+
+    assert!(cluster.stores[0].confirm_copies(&[blob], device(1), WITHIN).await);
+    assert_eq!(cluster.network.state().streams, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_copy_of_a_list_is_whole_and_after_an_edit_only_new_members_move() {
     let cluster = TestCluster::new(&[ROOMY, ROOMY, MIB as u64, ROOMY, ROOMY]);
     cluster.network.state().older.insert(device(1));
