@@ -174,7 +174,7 @@ fn ci_runs_every_ignored_test() {
             let test = format!("{module}::{function}");
             // The child process of another test, or a tool.
             let is_no_test = [" = \"run by ", " = \"writes golden/"].iter().any(|reason| rest.starts_with(reason));
-            // The part `tests` finds these by their reason, and reads the name from the next two lines.
+            // The part `root` finds these by their reason, and reads the name from the next two lines.
             let has_needs = rest.starts_with(" = \"needs ") && rest.lines().take(3).any(|line| line.contains("fn "));
             let is_called = rest.starts_with(" = ") && filters.iter().any(|filter| test.contains(filter));
             if !is_no_test && !has_needs && !is_called {

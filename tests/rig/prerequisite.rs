@@ -60,7 +60,7 @@ pub fn require(prerequisite: Prerequisite<'_>) {
     assert!(is_asked_for || !is_test, "a test that needs {prerequisite:?} must be ignored, with that reason");
 
     if let Some(name) = prerequisite.missing() {
-        panic!("this needs {name}; as root on Debian, `.ci/run tests` installs all programs");
+        panic!("this needs {name}; as root on Debian, `.ci/run root` installs all programs");
     }
 }
 

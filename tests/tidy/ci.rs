@@ -108,7 +108,7 @@ fn a_failed_step_hides_neither_later_steps_nor_later_parts() {
 #[ignore = "needs git, bash and flock"]
 fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
     check(
-        r#"fixed='lints tests quiet simulator python programs'
+        r#"fixed='lints tests root quiet simulator python programs'
         test "$(parts)" = "$fixed"
         mkdir -p tests/e2e/software; touch tests/e2e/software/images.rs
         for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
