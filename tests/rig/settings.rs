@@ -25,3 +25,7 @@ pub const FIXED_HARDWARE: [(&str, &str); 2] = [("RC_NODE_SENSORS", SENSORS), ("R
 
 /// The node cannot use `--with local`, whoever may open the machine's `/dev/fuse`. That decides which hints it gives.
 pub const NO_FUSE: [(&str, &str); 1] = [("RC_NO_FUSE", "true")];
+
+/// For `env`: the program's clock is wrong by the offset in `FAKETIME`. The loader expands `$LIB`, so a shell must not.
+/// The `faketime` program is no alternative: it fails if an earlier process with its id has left a semaphore behind.
+pub const WRONG_CLOCK: &str = "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1";

@@ -19,6 +19,9 @@ CALLERS = ['"$RC_NODE_PROGRAM" exec --here -- sh -c', f'"{sys.executable}" -c "{
 # The package writes the results of such a client itself.
 OVER_HTTP = CALLERS[1].replace("start=False", "url='$URL'")
 
+# The `faketime` program fails if an earlier process with its id has left a semaphore behind.
+WRONG_CLOCK = "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1"
+
 
 class Here(NodeCase):
     def compare(self, script, expected, prefix=(), callers=(*CALLERS, OVER_HTTP)):
@@ -26,6 +29,7 @@ class Here(NodeCase):
         env = {**environment(self.home), "PYTHONPATH": str(SOURCES), "RC_NODE_PROGRAM": rc_node.program()}
         env["RC_NODE_DATA_DIR"] = str(self.node.data)
         env["URL"] = self.node.url
+        env["WRONG_CLOCK"] = WRONG_CLOCK
         for caller in callers:
             argv = [*prefix, "sh", "-ec", f'run() {{ $clock {caller} "$1"; }}; {script}']
             folder = tempfile.mkdtemp(dir=self.directory)
@@ -41,14 +45,14 @@ class Here(NodeCase):
     def test_dates_are_corrected_for_the_clock(self):
         script = """export NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1
             for hours in +1 -1; do
-                clock="faketime -m -f ${hours}h"; touch -d "$hours hour" before
+                clock="env $WRONG_CLOCK FAKETIME=${hours}h"; touch -d "$hours hour" before
                 run 'sleep 0.1; touch b; sleep 0.1; touch a; sleep 0.1'; touch -d "$hours hour" after; ls -rt; rm *
             done"""
         self.compare(script, "before b a after " * 2)
 
     @unittest.skipUnless(shutil.which("faketime"), "needs faketime")
     def test_a_device_with_a_lagging_clock_gets_no_files_from_its_future(self):
-        script = """export NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1; clock="faketime -m -f +1h"
+        script = """export NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1; clock="env $WRONG_CLOCK FAKETIME=+1h"
             run 'touch b'; touch -d '1 hour' a; run 'sleep 1; touch c; ls -rt'"""
         self.compare(script, "b a c", callers=CALLERS)
 

@@ -2,6 +2,7 @@
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use rc_rig::device::{CliOutput, Device, finish};
+use rc_rig::settings::WRONG_CLOCK;
 use rc_rig::wait::until;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -346,11 +347,9 @@ fn a_copy_stands_in_for_its_server_only_if_the_url_is_not_known_to_change() {
 fn a_change_is_noticed_although_a_clock_is_ahead() {
     rc_rig::needs!(Program("faketime"));
     let server = CountingServer::start();
-    let asked = std::process::Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
-    let library = format!("LD_PRELOAD={}", String::from_utf8_lossy(&asked.expect("faketime runs").stdout).trim());
     let trio = Trio::start_with(&["--allow", "command,network_access", "--http-allow", &server.address], |node| {
         if node.name == NAMES[1] {
-            node.prefix = ["env", &library, "FAKETIME=+10m", "DONT_FAKE_MONOTONIC=1"].map(String::from).into();
+            node.prefix = ["env", WRONG_CLOCK, "FAKETIME=+10m", "DONT_FAKE_MONOTONIC=1"].map(String::from).into();
         }
     });
 

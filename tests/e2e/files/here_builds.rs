@@ -1,6 +1,7 @@
 //! A day of edits and builds with `--here`. The oracle is the same tool in a local copy.
 
 use crate::trio::{Trio, device};
+use rc_rig::settings::WRONG_CLOCK;
 use rc_rig::shell::Workplace;
 
 /// The files of a project, and a line that builds it, names each step, and runs the result. The source `main.*` has a 1.
@@ -44,7 +45,7 @@ fn compare(level: u8, clock: &str, projects: &[Project]) {
     }
     node.start();
 
-    let rc_node = format!("NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1 faketime -m -f {clock} rc-node");
+    let rc_node = format!("env '{WRONG_CLOCK}' FAKETIME={clock} NO_FAKE_STAT=1 DONT_FAKE_MONOTONIC=1 rc-node");
     for (files, build) in projects {
         let [local, cluster] = [(); 2].map(|()| Workplace::new(&node));
         let first = format!("{C_FILES}; {files}");

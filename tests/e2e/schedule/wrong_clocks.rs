@@ -2,10 +2,10 @@
 
 use crate::trio::{PATIENCE, Trio, device};
 use rc_rig::device::Device;
+use rc_rig::settings::WRONG_CLOCK;
 use rc_rig::wait::until;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 /// So far ahead that the year of a due time tells which clock has acted on it.
 const AHEAD: &str = "+20y";
@@ -19,10 +19,8 @@ fn set_clock(file: &Path, offset: &str) {
 /// Lets a node take the offset of its clock from a file.
 fn follow_clock(node: &mut Device, file: &Path) {
     set_clock(file, "+0");
-    let asked = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
-    let library = format!("LD_PRELOAD={}", String::from_utf8_lossy(&asked.expect("faketime runs").stdout).trim());
     let file = format!("FAKETIME_TIMESTAMP_FILE={}", file.display());
-    let prefix = ["env", &library, &file, "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1", "NO_FAKE_STAT=1"];
+    let prefix = ["env", WRONG_CLOCK, &file, "FAKETIME_CACHE_DURATION=1", "DONT_FAKE_MONOTONIC=1", "NO_FAKE_STAT=1"];
     node.prefix = prefix.map(String::from).into();
 }
 

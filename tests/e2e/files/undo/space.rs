@@ -2,6 +2,7 @@
 
 use super::with_mounts;
 use crate::files::here::in_folder;
+use rc_rig::settings::WRONG_CLOCK;
 
 /// Starts a node whose own directories and `disk/work` are on a disk with 100 MiB beyond the 256 that it leaves free, and
 /// keeps three originals of 20 MB there.
@@ -151,7 +152,8 @@ fn a_wrong_clock_expires_nothing() {
     in_folder(|place| {
         place.ok("mkdir one two; cd one; echo old > a; rc-node map 'echo new > {}' a");
         for shift in ["+9d", "-9d", "+20y", "+0"] {
-            place.ok(&format!("cd two; NO_FAKE_STAT=1 faketime -f {shift} rc-node exec --here -- mktemp XXXX"));
+            let clock = format!("env '{WRONG_CLOCK}' FAKETIME={shift} NO_FAKE_STAT=1");
+            place.ok(&format!("cd two; {clock} rc-node exec --here -- mktemp XXXX"));
         }
         assert_eq!(place.ok("rc-node undo --list | wc -l; cd one; rc-node undo; cat a"), "5\nrestored a\nold\n");
     });
