@@ -9,6 +9,8 @@ pub(crate) mod hosts;
 pub(crate) mod limits;
 pub(crate) mod logs;
 pub(crate) mod long_output;
+#[cfg(target_os = "linux")]
+pub(crate) mod out_of_memory;
 pub(crate) mod permissions;
 pub(crate) mod pipes;
 pub(crate) mod programs;

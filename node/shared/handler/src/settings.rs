@@ -113,6 +113,8 @@ pub struct RerunOptions {
     pub has_run_unsandboxed: bool,
     /// The task has been started or passed on before.
     pub is_repeated: bool,
+    /// No attempt has been killed, and the first kill does not end the task.
+    pub can_spare_kill: bool,
     /// Its submitter may print its output while it runs.
     pub is_streamed: bool,
     /// Its submitter is older than 0.7.0, and prints the lines of each attempt if they differ.

@@ -158,9 +158,18 @@ fn number(file: &Path, name: &str) -> Option<u64> {
 pub struct MemoryKills(Option<PathBuf>);
 
 impl MemoryKills {
+    /// Whether there is a group, and the kernel counts its kills, which it does since Linux 4.13.
+    pub fn is_counted(&self) -> bool {
+        self.read().is_some()
+    }
+
     /// The number so far; 0 without a group.
     pub fn count(&self) -> u64 {
-        self.0.as_deref().and_then(|file| number(file, "oom_kill ")).unwrap_or(0)
+        self.read().unwrap_or(0)
+    }
+
+    fn read(&self) -> Option<u64> {
+        number(self.0.as_deref()?, "oom_kill ")
     }
 }
 

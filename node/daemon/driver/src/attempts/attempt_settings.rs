@@ -111,6 +111,9 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
     // All devices since 0.7.0 have this capability.
     let is_before_0_7 = |device: &DeviceRecord| !device.capacity.permissions.contains(LOCAL_VIEW_CAPABILITY);
 
+    let kills = [RerunCause::Kill, RerunCause::SuspectedKill, RerunCause::OutOfMemory, RerunCause::SuspectedMemory];
+    let was_killed = kills.into_iter().any(|cause| has_failed_with(record, cause));
+
     RerunOptions {
         has_older_client: submitter.and_then(|id| view.device(id)).is_some_and(is_before_0_7),
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
@@ -120,6 +123,7 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         lacks_sandbox: !capacity.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
         is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
+        can_spare_kill: !was_killed && spec.retry.crash_limit != 1,
         others,
         other_homes,
         submitter,

@@ -191,6 +191,11 @@ impl TaskCgroup {
 pub struct MemoryKills;
 
 impl MemoryKills {
+    /// Never.
+    pub const fn is_counted(&self) -> bool {
+        false
+    }
+
     /// Always 0.
     pub const fn count(&self) -> u64 {
         0

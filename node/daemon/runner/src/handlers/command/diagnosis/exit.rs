@@ -34,6 +34,8 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) has_system_killed: Option<bool>,
     /// The command's memory fell at the moment of such a kill.
     pub(crate) was_hit: bool,
+    /// A second run may show whether such a kill has hit the command.
+    pub(crate) may_test_kill: bool,
     pub(crate) peak_bytes: u64,
     pub(crate) has_memory_limit: bool,
     pub(crate) is_android: bool,
@@ -82,8 +84,14 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     let is_large = facts.peak_bytes >= VICTIM_BYTES_MIN;
     let is_victim = has_system_killed.map_or(is_killed, |has| has && (is_killed || mentions_kill(stderr)));
     if facts.was_hit || is_large && is_victim {
+        let megabytes = facts.peak_bytes / 1_000_000;
+        if code == 0 {
+            // The killed process may have been another program's.
+            let cause = if facts.may_test_kill { SuspectedKill } else { OutOfMemory };
+            return no_memory(cause, format!("the system seems to have killed a part of it at {megabytes} MB"));
+        }
         let cause = if has_system_killed.is_some() || kill == Kill { OutOfMemory } else { SuspectedMemory };
-        return no_memory(cause, format!("the system killed it at {} MB", facts.peak_bytes / 1_000_000));
+        return no_memory(cause, format!("the system killed it at {megabytes} MB"));
     }
     // A program that fails ends itself by other signals.
     if let Some(signal) = facts.signal.filter(|signal| *signal != Signal::ILL.as_raw()) {
@@ -156,6 +164,7 @@ mod tests {
                     scripts: "",
                     has_system_killed,
                     was_hit: false,
+                    may_test_kill: false,
                     peak_bytes: VICTIM_BYTES_MIN,
                     has_memory_limit: false,
                     is_android,

@@ -140,6 +140,7 @@ impl CommandHandler {
         let stdout = if self.runs_worker { "" } else { result.output.stdout.as_str() };
         let stderr = if self.runs_worker { "" } else { result.output.stderr.as_str() };
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
+        let reruns = &ctx.settings().reruns;
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,
             software: &payload.software,
@@ -149,8 +150,9 @@ impl CommandHandler {
             stdout,
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
-            has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
-            was_hit: ended.was_hit,
+            has_system_killed: kills_before.has_grown(!ended.has_own_kill_count && (code != 0 || !stderr.is_empty())),
+            was_hit: ended.was_hit && !ended.has_own_kill_count,
+            may_test_kill: reruns.can_spare_kill && !self.runs_worker && reruns.permits_here(RerunCause::SuspectedKill),
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::system::android::is_android(),

@@ -22,6 +22,8 @@ pub(crate) struct CommandEnd {
     pub(crate) whole: OutputSpill,
     /// The system has probably killed one of its processes for memory.
     pub(crate) was_hit: bool,
+    /// The kernel counts its killed processes apart, so the kills that the node sees are those of others.
+    pub(crate) has_own_kill_count: bool,
     /// The time after which the processes of a replica had not ended, and were killed.
     pub(crate) killed_after: Option<Duration>,
 }
@@ -71,6 +73,7 @@ pub(crate) async fn supervise(
     let placeholders = bounds.placeholders.clone();
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
+    let has_own_kill_count = bounds.memory_kills.is_counted();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -171,7 +174,7 @@ pub(crate) async fn supervise(
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
-    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit, killed_after })
+    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit, has_own_kill_count, killed_after })
 }
 
 /// Environment variables that identify the processes of this attempt.

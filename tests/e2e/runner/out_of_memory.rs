@@ -1,0 +1,145 @@
+//! The kernel kills processes beside a command and inside it. The node has a control group with little memory.
+
+use crate::trio::{PATIENCE, device};
+use rc_rig::device::Device;
+use rc_rig::wait::until;
+use serde_json::Value;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+
+const GROUP_BYTES: &str = "300000000";
+
+/// Holds 40 MB in a child of the shell until the file `go` exists in the directory `$0`.
+const WAITS: &str = r#"(head -c 40000000 /dev/zero; echo waits >&2; until [ -e "$0/go" ]; do sleep 0.02; done) |
+    tail -c 40000000 | wc -c"#;
+/// Bash exits with 0 and says nothing when `tail` is killed.
+const HUNGRY: &str = "(head -c 99000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c";
+
+/// A control group that limits the memory of its processes.
+struct SmallGroup(PathBuf);
+
+impl SmallGroup {
+    fn new(name: &OsStr) -> Self {
+        let own = fs::read_to_string("/proc/self/cgroup").expect("Linux has it");
+        let (parent, limits) = match own.lines().find_map(|line| line.split_once(":memory:/")) {
+            Some((_, own)) => (
+                Path::new("/sys/fs/cgroup/memory").join(own),
+                [("memory.limit_in_bytes", GROUP_BYTES), ("memory.swappiness", "0")],
+            ),
+            None => ("/sys/fs/cgroup".into(), [("memory.max", GROUP_BYTES), ("memory.swap.max", "0")]),
+        };
+        let group = Self(parent.join(name));
+        let is_made = fs::create_dir(&group.0).is_ok()
+            && limits.iter().all(|(file, value)| fs::write(group.0.join(file), value).is_ok());
+        rc_rig::needs!(ControlGroups(is_made));
+        group
+    }
+
+    /// The words before a command line that start it in the group.
+    fn prefix(&self) -> Vec<String> {
+        let procs = self.0.join("cgroup.procs").display().to_string();
+        ["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, &procs].map(String::from).into()
+    }
+
+    /// Lets the kernel kill a process of the group that belongs to no command.
+    fn kill_stranger(&self) {
+        let prefix = self.prefix();
+        let grows = "echo 1000 > /proc/self/oom_score_adj; exec tail /dev/zero";
+        let ended = Command::new(&prefix[0]).args(&prefix[1..]).args(["sh", "-c", grows]).status();
+        assert_eq!(ended.expect("it starts").signal(), Some(9));
+    }
+}
+
+impl Drop for SmallGroup {
+    fn drop(&mut self) {
+        // The groups of the node lie inside, and killed processes take a moment to leave.
+        let remove = "for _ in $(seq 50); do find \"$0\" -type d -delete && exit; sleep 0.1; done";
+        drop(Command::new("sh").args(["-c", remove]).arg(&self.0).output());
+    }
+}
+
+/// A node in a [`SmallGroup`]. The fields are dropped in this order.
+struct SmallDevice {
+    node: Device,
+    group: SmallGroup,
+    /// Commands may read it.
+    signals: TempDir,
+    _dir: TempDir,
+}
+
+impl SmallDevice {
+    fn start() -> Self {
+        let [dir, signals] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let group = SmallGroup::new(dir.path().file_name().expect("it has one"));
+        fs::set_permissions(&signals, fs::Permissions::from_mode(0o755)).expect("it is ours");
+        let readable = signals.path().to_str().expect("UTF-8");
+        let flags = ["--allow", "command,network_access,read_files", "--allowed-path", readable];
+        let mut node = device(&dir, "attic", &flags);
+        node.prefix = group.prefix();
+        node.start();
+        Self { node, group, signals, _dir: dir }
+    }
+
+    fn submit(&self, flags: &[&str], script: &str) -> String {
+        let signals = self.signals.path().to_str().expect("UTF-8");
+        let line = [&["exec", "-d", "--allowed-path", signals], flags, &["--", "bash", "-c", script, signals]].concat();
+        let said = self.node.say(&line);
+        assert_eq!(said.code, 0, "{said:?}");
+        said.out.trim().to_owned()
+    }
+
+    /// Runs [`WAITS`] and then `tail`. The command goes on just after the kill of another process.
+    fn run_beside_kill(&self, flags: &[&str], tail: &str) -> Value {
+        let go = self.signals.path().join("go");
+        let id = self.submit(flags, &format!("{WAITS}; {tail}"));
+        until("it waits", PATIENCE, || {
+            let logs = self.node.say(&["logs", &id]);
+            if logs.err.contains("waits") { Ok(()) } else { Err(format!("{logs:?}")) }
+        });
+
+        self.group.kill_stranger();
+        fs::write(&go, "").expect("a file");
+        let task = self.node.result(&id, PATIENCE);
+        fs::remove_file(go).expect("it is there");
+        task
+    }
+}
+
+/// The causes for which a task has run again.
+fn causes(task: &Value) -> Vec<&str> {
+    let attempts = task["cause"]["attempts"].as_array().into_iter().flatten();
+    attempts.filter_map(|attempt| attempt["cause"].as_str()).collect()
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn the_kill_of_another_program_fails_no_command() {
+    let small = SmallDevice::start();
+    // On a busy machine, the end may come too long after the kill to raise a suspicion.
+    let task = small.run_beside_kill(&[], "true");
+    assert_eq!(task["result"]["stdout"], "40000000\n", "{task}");
+    assert_eq!(task["status"], "completed", "{task}");
+
+    let boasts = "echo Killed 3 mutants >&2";
+    let task = small.run_beside_kill(&[], boasts);
+    assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec!["suspected_kill"]), "{task}");
+
+    // A group of its own leaves no doubt, so even a command with a grant succeeds.
+    let task = small.run_beside_kill(&["--memory-limit", "200MB", "--allow-network"], boasts);
+    assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec![]), "{task}");
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn a_pipeline_that_silently_loses_a_program_fails() {
+    let small = SmallDevice::start();
+    for (flags, expected) in [(&[][..], vec!["suspected_kill"]), (&["--allow-network"], vec![])] {
+        let task = small.node.result(&small.submit(flags, HUNGRY), PATIENCE);
+        assert_eq!((task["cause"]["code"].as_str(), causes(&task)), (Some("lacked_memory"), expected), "{task}");
+    }
+}
