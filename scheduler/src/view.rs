@@ -349,6 +349,13 @@ impl<'a> SchedulerView<'a> {
         (may_redo && crate::coordinator::traits_of(env, entry).is_job_command).then_some(home.device)
     }
 
+    /// Whether an attempt has had this device to itself since its start, apart from replicas (rule 24g).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn runs_alone(&self, task: TaskId) -> bool {
+        self.0.holder.runs_alone(task)
+    }
+
     /// The holder's note about a lease on any device, if its attempt is suspended.
     #[must_use]
     #[doc(hidden)]

@@ -111,6 +111,11 @@ impl LeaseHolder {
         self.active - self.reserved.replicas.len() as u32
     }
 
+    /// Whether an attempt has had the device to itself since its start.
+    pub(crate) fn runs_alone(&self, task: TaskId) -> bool {
+        self.alone == Some(task)
+    }
+
     /// Whether a task can start beside the attempts here.
     pub(super) fn has_room_for(&self, wanted: Reservation, capacity: &Capacity) -> bool {
         // A task that has run out of memory twice reserves all of it, and must run alone (rule 24g). But `fits_beside`
@@ -241,7 +246,7 @@ impl Scheduler {
     /// task fewer fits here. If the task ran alone, the need is more than a device like this one has.
     pub(super) fn with_memory_need(&self, task: TaskId, outcome: AttemptOutcome) -> AttemptOutcome {
         let Some(total) = self.devices.own().capacity.memory_total_bytes else { return outcome };
-        let was_alone = self.holder.alone == Some(task);
+        let was_alone = self.holder.runs_alone(task);
         // The attempt that has ended is no longer counted as active. If it was not alone, there were at least two.
         let tasks = u64::from(self.holder.active_tasks() + 1).max(2);
         outcome.with_memory_need(if was_alone { total.saturating_add(total / 8) } else { total / tasks + 1 })

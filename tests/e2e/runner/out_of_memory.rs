@@ -78,7 +78,8 @@ impl SmallDevice {
         let group = SmallGroup::new(dir.path().file_name().expect("it has one"));
         fs::set_permissions(&signals, fs::Permissions::from_mode(0o755)).expect("it is ours");
         let readable = signals.path().to_str().expect("UTF-8");
-        let flags = ["--allow", "command,network_access,read_files", "--allowed-path", readable];
+        let flags =
+            ["--allow=command,network_access,read_files", "--max-concurrent-tasks=2", "--allowed-path", readable];
         let mut node = device(&dir, "attic", &flags);
         node.prefix = group.prefix();
         node.start();
@@ -138,8 +139,33 @@ fn the_kill_of_another_program_fails_no_command() {
 #[ignore = "needs control groups"]
 fn a_pipeline_that_silently_loses_a_program_fails() {
     let small = SmallDevice::start();
-    for (flags, expected) in [(&[][..], vec!["suspected_kill"]), (&["--allow-network"], vec![])] {
+    let cases = [(&[][..], vec!["suspected_kill"]), (&["--allow-network"], vec![]), (&["--crash-limit=1"], vec![])];
+    for (flags, expected) in cases {
         let task = small.node.result(&small.submit(flags, HUNGRY), PATIENCE);
         assert_eq!((task["cause"]["code"].as_str(), causes(&task)), (Some("lacked_memory"), expected), "{task}");
     }
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn beside_another_command_the_first_silent_kill_reserves_more_memory() {
+    let small = SmallDevice::start();
+    let has_attempts = |id: &str, count: usize| {
+        until("the attempt has begun", PATIENCE, || {
+            let task = small.node.show(id)?;
+            if task["attempts"].as_array().is_some_and(|all| all.len() >= count) {
+                Ok(())
+            } else {
+                Err(task.to_string())
+            }
+        });
+    };
+    let neighbour = small.submit(&[], "sleep 600");
+    has_attempts(&neighbour, 1);
+    let hungry = small.submit(&[], HUNGRY);
+    has_attempts(&hungry, 2);
+
+    small.node.say(&["cancel", &neighbour]);
+    let task = small.node.result(&hungry, PATIENCE);
+    assert_eq!(causes(&task).first(), Some(&"out_of_memory"), "{task}");
 }

@@ -23,7 +23,7 @@ use rc_node_store::blobs::TaskParties;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
-    AttemptOutcome, Capacity, DeviceFault, DeviceId, DeviceRecord, FactRecord, Liveness, PlacementCandidate,
+    AttemptOutcome, Capacity, DeviceFault, DeviceId, DeviceRecord, Fact, FactRecord, Liveness, PlacementCandidate,
     RerunCause, SchedulerView, StartAttempt, TaskId, TaskSpec, TaskTraits, fits_soon,
 };
 
@@ -111,9 +111,6 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
     // All devices since 0.7.0 have this capability.
     let is_before_0_7 = |device: &DeviceRecord| !device.capacity.permissions.contains(LOCAL_VIEW_CAPABILITY);
 
-    let kills = [RerunCause::Kill, RerunCause::SuspectedKill, RerunCause::OutOfMemory, RerunCause::SuspectedMemory];
-    let was_killed = kills.into_iter().any(|cause| has_failed_with(record, cause));
-
     RerunOptions {
         has_older_client: submitter.and_then(|id| view.device(id)).is_some_and(is_before_0_7),
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
@@ -123,7 +120,7 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         lacks_sandbox: !capacity.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
         is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
-        can_spare_kill: !was_killed && spec.retry.crash_limit != 1,
+        should_test_kill: should_test_kill(start, view),
         others,
         other_homes,
         submitter,
@@ -136,6 +133,19 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         },
         ..RerunOptions::default()
     }
+}
+
+/// See [`RerunOptions::should_test_kill`].
+fn should_test_kill(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let Some(record) = view.record(start.task).filter(|_| view.runs_alone(start.task)) else { return false };
+    let kills = [RerunCause::Kill, RerunCause::SuspectedKill, RerunCause::OutOfMemory, RerunCause::SuspectedMemory];
+    let was_killed = kills.into_iter().any(|cause| has_failed_with(Some(record), cause));
+
+    // Each lease that has not failed may count towards the crash limit: this one, and those whose devices were lost.
+    let leases = record.facts().filter(|fact| matches!(fact, Fact::Leased(_))).count();
+    let crashes_max = leases.saturating_sub(record.failures().count());
+    let limit = start.spec.retry.crash_limit as usize;
+    !was_killed && (limit == 0 || crashes_max < limit)
 }
 
 /// The other online devices that could run the task, with the submitter first. They have to fit `required`, which is

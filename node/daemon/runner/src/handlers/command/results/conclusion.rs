@@ -152,7 +152,9 @@ impl CommandHandler {
             scripts: &missing::reporting_scripts(&inputs, stderr),
             has_system_killed: kills_before.has_grown(!ended.has_own_kill_count && (code != 0 || !stderr.is_empty())),
             was_hit: ended.was_hit && !ended.has_own_kill_count,
-            may_test_kill: reruns.can_spare_kill && !self.runs_worker && reruns.permits_here(RerunCause::SuspectedKill),
+            may_test_kill: reruns.should_test_kill
+                && !self.runs_worker
+                && reruns.permits_here(RerunCause::SuspectedKill),
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::system::android::is_android(),
