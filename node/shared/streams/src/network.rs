@@ -24,6 +24,10 @@ pub trait PeerNetwork: Send + Sync {
     fn linked(&self) -> Vec<DeviceId>;
     /// Opens a stream to a connected device.
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>>;
+    /// The version of a connected device, such as `0.2.0`, if it is known.
+    fn version(&self, _device: DeviceId) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -35,6 +39,10 @@ impl PeerNetwork for NetworkClient {
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         let (peer, stream) = open(self, device).await?;
         Ok(Box::new(holding(stream.compat(), self.hold(&peer))))
+    }
+
+    fn version(&self, device: DeviceId) -> Option<String> {
+        Self::version(self, &linked_peer(self, device)?)
     }
 }
 
@@ -52,11 +60,19 @@ impl PeerNetwork for ResumingNetwork {
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         Ok(Box::new(open(&self.0, device).await?.1.compat()))
     }
+
+    fn version(&self, device: DeviceId) -> Option<String> {
+        PeerNetwork::version(&self.0, device)
+    }
+}
+
+fn linked_peer(client: &NetworkClient, device: DeviceId) -> Option<PeerId> {
+    client.linked().into_iter().find(|peer| device_id(peer) == device)
 }
 
 async fn open(client: &NetworkClient, device: DeviceId) -> io::Result<(PeerId, Stream)> {
-    let peer = client.linked().into_iter().find(|peer| device_id(peer) == device);
-    let peer = peer.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "not connected"))?;
+    let peer =
+        linked_peer(client, device).ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "not connected"))?;
     Ok((peer, client.open(peer).await.map_err(io::Error::other)?))
 }
 

@@ -310,7 +310,7 @@ impl BlobStaging {
             let first_report = if outcome.is_ok() && is_of_job { REPORT_FIRST_IN_JOB } else { REPORT_FIRST };
 
             let mut outcome = with_reports(
-                store_outcome(&blobs, outcome, refs, public_body, &destinations, &stop),
+                store_outcome(&blobs, task, outcome, refs, public_body, &destinations, &stop),
                 first_report,
                 report,
             )
@@ -345,6 +345,7 @@ async fn with_reports<T, R: Future<Output = ()>>(
 /// Moves a body that is private or too long for a fact into a blob, and replicates the blobs of the outcome.
 async fn store_outcome(
     blobs: &BlobRepository,
+    task: TaskId,
     mut outcome: AttemptOutcome,
     mut refs: BodyBlobs,
     public_body: Option<Vec<u8>>,
@@ -405,8 +406,8 @@ async fn store_outcome(
         // A task of a batch waits longer for its copy. As long as the task is open, another device can run it again if
         // this one drops out. Once it has ended without a copy, the whole batch depends on this device.
         let time_limit = if destinations.batch.is_some() { copying.time.max(DELIVERY_TIMEOUT) } else { copying.time };
-        let holders =
-            stop.run_until_cancelled(blobs.replicate(&to_copy, COPIES, &destinations.prefer, time_limit)).await;
+        let copied = blobs.replicate_results(task, &to_copy, COPIES, &destinations.prefer, time_limit);
+        let holders = stop.run_until_cancelled(copied).await;
         // `disks` counts the disks that have all blobs of the outcome: this one and the holders. It is already set to 1
         // if the outcome also has blobs that are not replicated.
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());

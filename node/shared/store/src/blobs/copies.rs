@@ -12,7 +12,7 @@ use super::wire::{self, BlobWireRequest, BlobWireStatus, CopyPurpose};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::locks::locked;
 use rc_node_streams::network::PeerStream;
-use rc_scheduler::{BlobRef, DeviceId};
+use rc_scheduler::{BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::pin::pin;
@@ -83,17 +83,47 @@ impl BlobRepository {
         prefer: &[DeviceId],
         within: Duration,
     ) -> BTreeSet<DeviceId> {
+        self.replicate_among(blobs, copies, self.hosts_after(prefer), within).await
+    }
+
+    /// The same for the results of a task. The devices keep them until they have the outcome that names them.
+    #[doc(hidden)]
+    pub async fn replicate_results(
+        &self,
+        task: TaskId,
+        blobs: &[BlobRef],
+        copies: usize,
+        prefer: &[DeviceId],
+        within: Duration,
+    ) -> BTreeSet<DeviceId> {
+        self.replicate_for(CopyPurpose::ResultsOf(task), blobs, copies, self.hosts_after(prefer), within).await
+    }
+
+    /// These devices, and then the other linked ones that store copies.
+    fn hosts_after(&self, prefer: &[DeviceId]) -> Vec<DeviceId> {
         let linked = self.inner().network.linked();
         let is_guest = self.guest_test();
         let stores_copies = |peer: DeviceId| is_guest.as_ref().is_none_or(|is_guest| !is_guest(peer));
         let others = linked.into_iter().filter(|peer| !prefer.contains(peer) && stores_copies(*peer));
-        self.replicate_among(blobs, copies, prefer.iter().copied().chain(others).collect(), within).await
+        prefer.iter().copied().chain(others).collect()
     }
 
-    /// The same with only these devices, in this order. If one of them lags, the next is asked beside it.
+    /// As [`Self::replicate`], with only these devices, in this order.
     #[doc(hidden)]
     pub async fn replicate_among(
         &self,
+        blobs: &[BlobRef],
+        copies: usize,
+        candidates: Vec<DeviceId>,
+        within: Duration,
+    ) -> BTreeSet<DeviceId> {
+        self.replicate_for(CopyPurpose::SecondDisk, blobs, copies, candidates, within).await
+    }
+
+    /// Asks the candidates in their order. If one of them lags, the next is asked beside it.
+    async fn replicate_for(
+        &self,
+        purpose: CopyPurpose,
         blobs: &[BlobRef],
         copies: usize,
         mut candidates: Vec<DeviceId>,
@@ -112,13 +142,13 @@ impl BlobRepository {
             while asked.len() + holders.len() < copies {
                 let Some(peer) = candidates.pop_front() else { break };
                 asked.push(peer);
-                under_way.push(async move { (peer, self.hold_all(peer, blobs, within).await) });
+                under_way.push(async move { (peer, self.hold_for(peer, blobs, purpose, within).await) });
             }
             let stand_in = async {
                 let peer = *candidates.front()?;
                 sleep(stand_in_pause).await;
                 self.until_one_lags(&asked, peer).await;
-                Some((peer, self.hold_quickly(peer, blobs, within).await))
+                Some((peer, self.hold_quickly(peer, blobs, purpose, within).await))
             };
             let ended = tokio::select! {
                 biased;
@@ -143,12 +173,12 @@ impl BlobRepository {
     }
 
     /// Has a peer hold blobs, unless it turns out to be slow.
-    async fn hold_quickly(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
+    async fn hold_quickly(&self, peer: DeviceId, blobs: &[BlobRef], purpose: CopyPurpose, within: Duration) -> bool {
         let peers = [peer];
         // Streams buffer much, so a try in vain should open only one. No other device has the last blob yet.
         let hold = async {
-            (blobs.len() < 2 || self.hold_all(peer, &blobs[blobs.len() - 1..], within).await)
-                && self.hold_all(peer, blobs, within).await
+            (blobs.len() < 2 || self.hold_for(peer, &blobs[blobs.len() - 1..], purpose, within).await)
+                && self.hold_for(peer, blobs, purpose, within).await
         };
         tokio::select! {
             has_all = hold => has_all,
@@ -158,7 +188,8 @@ impl BlobRepository {
 
     /// Copies local blobs to these devices. Returns those that have all of them; see [`Self::replicate`].
     pub async fn replicate_to(&self, blobs: &[BlobRef], to: &[DeviceId], within: Duration) -> BTreeSet<DeviceId> {
-        let ask = |peer| async move { self.hold_all(peer, blobs, within).await.then_some(peer) };
+        let ask =
+            |peer| async move { self.hold_for(peer, blobs, CopyPurpose::SecondDisk, within).await.then_some(peer) };
         let held = futures_util::future::join_all(to.iter().copied().map(ask)).await;
         held.into_iter().flatten().collect()
     }
@@ -179,10 +210,6 @@ impl BlobRepository {
             }
             sleep(ASK_PAUSE).await;
         }
-    }
-
-    async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
-        self.hold_for(peer, blobs, CopyPurpose::SecondDisk, within).await
     }
 
     /// Has a peer hold blobs, and returns whether it has all of them.
@@ -251,16 +278,12 @@ impl BlobRepository {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
         let mut stream = self.inner().network.open(peer).await?;
-        let list = encode_list(blobs);
-        let ask = async {
-            wire::send_request(&mut stream, BlobWireRequest::HoldAll { bytes: list.len() as u64, purpose }).await?;
-            stream.write_all(&list).await?;
-            stream.flush().await?;
-            wire::read_status(&mut stream).await
-        };
-
-        let asked = ask.await;
-        if asked.is_err() && !blobs.iter().any(|blob| self.is_list(*blob)) {
+        let mut asked = send_hold_all(&mut stream, blobs, purpose).await;
+        if asked.is_err() && self.is_first_release(peer) == Some(false) {
+            // The stream has broken. The request of older versions would not carry the purpose.
+            stream = self.inner().network.open(peer).await?;
+            asked = send_hold_all(&mut stream, blobs, purpose).await;
+        } else if asked.is_err() && !blobs.iter().any(|blob| self.is_list(*blob)) {
             *has_answered = true;
             return self.ask_older_version(peer, blobs).await;
         }
@@ -277,6 +300,11 @@ impl BlobRepository {
                 status => return Ok(status),
             }
         }
+    }
+
+    /// Whether a peer has 0.1.0, which knows only `Get` and `Hold`; `None` if it has not told its version yet.
+    pub(super) fn is_first_release(&self, peer: DeviceId) -> Option<bool> {
+        self.inner().network.version(peer).map(|version| version.starts_with("0.1."))
     }
 
     async fn ask_older_version(&self, peer: DeviceId, blobs: &[BlobRef]) -> io::Result<BlobWireStatus> {
@@ -346,6 +374,9 @@ impl BlobRepository {
             if purpose != CopyPurpose::Reader {
                 store.make_all_durable(&hashes)?;
             }
+            if let CopyPurpose::ResultsOf(task) = purpose {
+                store.expect_results(task, &hashes);
+            }
             let has_record = purpose == CopyPurpose::AfterRecords;
             let find = |hash| if has_record { store.touch(hash) } else { store.expect_copy(hash) };
             Ok(hashes.iter().all(|hash| find(hash).is_some()))
@@ -356,6 +387,15 @@ impl BlobRepository {
             Ok(false) | Err(_) => BlobWireStatus::Absent,
         }
     }
+}
+
+/// Sends `HoldAll`, and waits until the peer has understood it.
+async fn send_hold_all(stream: &mut Box<dyn PeerStream>, blobs: &[BlobRef], purpose: CopyPurpose) -> io::Result<()> {
+    let list = encode_list(blobs);
+    wire::send_request(stream, BlobWireRequest::HoldAll { bytes: list.len() as u64, purpose }).await?;
+    stream.write_all(&list).await?;
+    stream.flush().await?;
+    wire::read_status(stream).await.map(drop)
 }
 
 /// Reads the list that follows `HoldAll`.

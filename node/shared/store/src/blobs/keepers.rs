@@ -69,12 +69,17 @@ impl BlobRepository {
     /// Call it once the peer has stored the records of these tasks. Until then, it may drop a copy to make room.
     #[doc(hidden)]
     pub async fn confirm_copies(&self, blobs: &[BlobRef], peer: DeviceId, within: Duration) -> bool {
+        // That release answers no survey, and would protect a second copy as a new one.
+        if self.is_first_release(peer) == Some(true) {
+            return true;
+        }
+
         let questions: Vec<_> = blobs.iter().map(|blob| (TaskId::default(), blob.hash)).collect();
         let answers = match self.survey(peer, &questions, ANSWER_TIME_MAX).await {
             Ok(answers) => answers,
             Err(error) if error.kind() == io::ErrorKind::TimedOut => return false,
-            // The peer has gone with its copies, or it has version 0.1.0, which closes the stream.
-            Err(_) => return true,
+            // A stream also breaks when its link moves to a better path.
+            Err(_) => vec![CopyStanding::Lacks; blobs.len()],
         };
 
         let lacking = blobs.iter().zip(answers).filter(|(_, standing)| *standing < CopyStanding::Has);

@@ -8,6 +8,7 @@
 
 mod drafts;
 mod eviction;
+mod expected;
 mod index;
 mod journal;
 mod lending;
@@ -125,9 +126,7 @@ impl Drop for PinGuard {
             if self.is_use {
                 index.touch(hash);
             }
-            if let Some(count) = index.pins.remove(hash).filter(|count| *count > 1) {
-                index.pins.insert(*hash, count - 1);
-            }
+            index.unpin(hash);
         }
     }
 }
@@ -238,7 +237,7 @@ impl BlobStore {
     pub(super) fn pin(self: &Arc<Self>, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
         let blobs: Vec<_> = blobs.into_iter().collect();
         let mut index = self.index();
-        blobs.iter().for_each(|hash| *index.pins.entry(*hash).or_default() += 1);
+        blobs.iter().for_each(|hash| index.pin(*hash));
         drop(index);
         PinGuard { store: Arc::clone(self), blobs, is_use: true }
     }

@@ -16,7 +16,7 @@ pub(super) use terms::{ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTe
 
 use super::tree;
 use rc_node_streams::side_protocol::StreamKind;
-use rc_scheduler::{BlobHash, BlobRef};
+use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -73,22 +73,40 @@ pub(super) enum BlobWireRequest {
     },
 }
 
-/// Why a peer is to hold blobs. It is sent in place of the wait.
+/// Why a peer is to hold blobs. Its number is sent in place of the wait, and its task at the start of the hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CopyPurpose {
     /// The peer's disk counts for a promise.
-    SecondDisk = 0,
+    SecondDisk,
     /// A client on the peer is about to read them.
-    Reader = 1,
+    Reader,
     /// As `SecondDisk`, but the peer has the records of their tasks already, and need not wait for them.
-    AfterRecords = 2,
+    AfterRecords,
+    /// As `SecondDisk`, for the results of this task, whose outcome follows.
+    ResultsOf(TaskId),
 }
 
 impl CopyPurpose {
-    /// A number of a later version gets the strongest promise.
-    fn from_bits(bits: u32) -> Self {
-        let known = [Self::Reader, Self::AfterRecords];
-        known.into_iter().find(|purpose| *purpose as u32 == bits).unwrap_or(Self::SecondDisk)
+    fn encode(self) -> (u32, BlobHash) {
+        let (number, task) = match self {
+            Self::SecondDisk => (0, TaskId::default()),
+            Self::Reader => (1, TaskId::default()),
+            Self::AfterRecords => (2, TaskId::default()),
+            Self::ResultsOf(task) => (3, task),
+        };
+        let mut hash = BlobHash([0; 32]);
+        hash.0[..task.0.len()].copy_from_slice(&task.0);
+        (number, hash)
+    }
+
+    fn decode(number: u32, hash: BlobHash) -> Self {
+        match number {
+            1 => Self::Reader,
+            2 => Self::AfterRecords,
+            3 => Self::ResultsOf(TaskId(std::array::from_fn(|at| hash.0[at]))),
+            // A number of a later version also gets this promise.
+            _ => Self::SecondDisk,
+        }
     }
 }
 
@@ -116,7 +134,10 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
             (GET, hash, key, bits)
         }
         BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
-        BlobWireRequest::HoldAll { bytes, purpose } => (HOLD_ALL, BlobHash([0; 32]), bytes, purpose as u32),
+        BlobWireRequest::HoldAll { bytes, purpose } => {
+            let (number, task) = purpose.encode();
+            (HOLD_ALL, task, bytes, number)
+        }
         BlobWireRequest::Taken { hash } => (TAKEN, hash, 0, 0),
         BlobWireRequest::Hold { blob, wait } => {
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
@@ -148,7 +169,7 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
         TAKEN => Ok(BlobWireRequest::Taken { hash }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
-        HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes, purpose: CopyPurpose::from_bits(bits) }),
+        HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes, purpose: CopyPurpose::decode(bits, hash) }),
         _ => Err(invalid("unknown kind of request")),
     }
 }

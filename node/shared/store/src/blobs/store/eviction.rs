@@ -29,6 +29,7 @@ impl BlobIndex {
 
     /// Queues all files that give way, the least recently used first. Returns their bytes.
     pub(super) fn survey(&mut self) -> u64 {
+        self.unpin_overdue_results();
         let series = self.series_began();
         let blobs = self.blobs.iter().map(|(hash, entry)| StoredFile::of(*hash, entry));
         let files = blobs.chain(self.partials.keys().copied().map(StoredFile::Partial));
@@ -87,6 +88,7 @@ impl BlobIndex {
 
     /// Takes out the blobs whose time is over, and the unfinished fetches that nothing has continued for as long.
     pub(super) fn expire(&mut self) -> EvictedFiles {
+        self.unpin_overdue_results();
         let now = self.now();
         let series = self.series_began();
         let may_expire = |index: &Self, hash: &BlobHash, entry: &BlobEntry| {

@@ -3,6 +3,7 @@
 //! A member knows the lists that it is in, and its use and age are derived from theirs when somebody asks. So a task on
 //! a list costs the same however many members it has.
 
+use super::expected::ExpectedResults;
 use super::weight;
 use crate::blobs::holdings::BlobUse;
 use crate::blobs::refs::{BlobClaims, BlobReferences, ClaimKind, TaskBlobs, TaskStage};
@@ -96,6 +97,8 @@ pub(super) struct BlobIndex {
     pub(super) refs: BlobReferences,
     /// Blobs in use right now, with the number of users.
     pub(super) pins: HashMap<BlobHash, usize>,
+    /// The pins that wait for the outcomes of tasks.
+    pub(super) expected: HashMap<TaskId, ExpectedResults>,
     /// When each of the blobs that are arriving began to.
     pub(super) arriving: BTreeSet<StoreTime>,
     /// The blobs whose lines in the journal are out of date.
@@ -111,9 +114,23 @@ pub(super) struct BlobIndex {
 
 impl BlobIndex {
     pub(super) fn new(grace: Duration, now: StoreTime) -> Self {
-        let (blobs, listed, partials, refs, pins, arriving, unsaved, queue) = Default::default();
+        let (blobs, listed, partials, refs, pins, expected, arriving, unsaved, queue) = Default::default();
         let opened = (Instant::now(), now);
-        Self { blobs, listed, partials, used: 0, refs, pins, arriving, unsaved, queue, surveyed: (0, 0), grace, opened }
+        Self {
+            blobs,
+            listed,
+            partials,
+            used: 0,
+            refs,
+            pins,
+            expected,
+            arriving,
+            unsaved,
+            queue,
+            surveyed: (0, 0),
+            grace,
+            opened,
+        }
     }
 
     pub(super) fn now(&mut self) -> StoreTime {
@@ -184,6 +201,16 @@ impl BlobIndex {
         Some((entry, unlisted))
     }
 
+    pub(super) fn pin(&mut self, hash: BlobHash) {
+        *self.pins.entry(hash).or_default() += 1;
+    }
+
+    pub(super) fn unpin(&mut self, hash: &BlobHash) {
+        if let Some(count) = self.pins.remove(hash).filter(|count| *count > 1) {
+            self.pins.insert(*hash, count - 1);
+        }
+    }
+
     /// Notes a use of a blob, and restarts its grace period.
     pub(super) fn touch(&mut self, hash: &BlobHash) -> Option<&mut BlobEntry> {
         let now = self.now();
@@ -235,6 +262,7 @@ impl BlobIndex {
         let after = hashes(new.as_ref());
         let old = self.refs.replace(task, new);
         let before = hashes(old.as_ref());
+        self.unpin_arrived_results(task);
 
         // The schedule of a guest needs its files again while the guest is away, and cannot show that it has them.
         let of_member = old.filter(|old| old.parties.marked_guest.is_none());

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const LARGE: usize = MIB + 1;
 const ROOMY: u64 = 64 << 20;
@@ -24,6 +24,10 @@ struct NetworkState {
     offline: BTreeSet<DeviceId>,
     /// These know only the first two kinds of requests.
     older: BTreeSet<DeviceId>,
+    /// These take streams and answer nothing.
+    frozen: BTreeSet<DeviceId>,
+    /// So many of the next streams break.
+    breaking: usize,
     /// The blobs of each task.
     records: BTreeMap<TaskId, Vec<BlobRef>>,
     streams: usize,
@@ -62,7 +66,16 @@ impl PeerNetwork for PipePort {
         state.streams += 1;
         let (me, blobs, is_older) = (self.0, state.stores[&peer].clone(), state.older.contains(&peer));
         let (client, mut server) = tokio::io::duplex(64 << 10);
+        if state.breaking > 0 {
+            state.breaking -= 1;
+            return Ok(Box::new(client));
+        }
+
+        let is_frozen = state.frozen.contains(&peer);
         tokio::spawn(async move {
+            if is_frozen {
+                std::future::pending::<()>().await;
+            }
             let mut head = [0; 46];
             if server.read_exact(&mut head).await.is_ok() && !(is_older && head[1] > 2) {
                 let (reader, writer) = tokio::io::split(server);
@@ -70,6 +83,10 @@ impl PeerNetwork for PipePort {
             }
         });
         Ok(Box::new(client))
+    }
+
+    fn version(&self, peer: DeviceId) -> Option<String> {
+        Some(if self.1.state().older.contains(&peer) { "0.1.0" } else { "0.7.0" }.to_owned())
     }
 }
 
@@ -307,6 +324,55 @@ async fn a_copy_is_confirmed_if_the_peer_has_or_takes_all_blobs_that_tasks_need(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_broken_stream_and_a_frozen_or_absent_peer_confirm_nothing() {
+    let cluster = TestCluster::new(&[ROOMY; 4]);
+    let blob = cluster.put(&[0], LARGE, 0).await;
+    cluster.record(0, &[blob], &[0]);
+    let first = &cluster.stores[0];
+
+    cluster.network.state().breaking = 1;
+    assert!(first.confirm_copies(&[blob], device(1), WITHIN).await);
+    assert_eq!(cluster.having(blob), [0, 1]);
+
+    cluster.network.state().frozen.insert(device(2));
+    let began = Instant::now();
+    assert!(!first.confirm_copies(&[blob], device(2), WITHIN).await);
+    assert_eq!(began.elapsed().as_secs(), 10);
+
+    cluster.set_online(3, false);
+    assert!(!first.confirm_copies(&[blob], device(3), WITHIN).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_copy_of_a_result_waits_for_its_own_outcome_whatever_other_tasks_do() {
+    let cluster = TestCluster::new(&[ROOMY; 2]);
+    let results = [cluster.put(&[0], LARGE, 0).await, cluster.put_list(1..3).await];
+    let never_reported = cluster.put(&[0], LARGE, 3).await;
+    let [task, twin, lost] = [0, 1, 2].map(|n| TaskId([n; 16]));
+    let [first, second] = [&cluster.stores[0], &cluster.stores[1]];
+    assert_eq!(first.replicate_results(task, &results, 1, &[], WITHIN).await, [device(1)].into());
+    cluster.network.state().breaking = 1;
+    assert_eq!(first.replicate_results(lost, &[never_reported], 1, &[], WITHIN).await, [device(1)].into());
+
+    let all = [results[0], results[1], never_reported];
+    let kept_after_removal = async |task, blobs: &[BlobRef]| {
+        for stage in [TaskStage::Ended, TaskStage::Removed] {
+            second.refer(task, TaskBlobs::claiming(stage, ClaimKind::Result, blobs));
+        }
+        second.prune().await;
+        all.map(|blob| second.is_whole(&blob.hash))
+    };
+    // The record of the task changes once more before its outcome arrives.
+    second.refer(task, TaskBlobs::naming(&[]));
+    assert_eq!(kept_after_removal(twin, &all).await, [true, true, true]);
+    assert_eq!(kept_after_removal(task, &results).await, [false, false, true]);
+
+    seconds(61).await;
+    second.prune().await;
+    assert_eq!(cluster.having(never_reported), [0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_older_version_is_not_asked_again_for_each_blob_that_it_has_taken() {
     let cluster = TestCluster::new(&[ROOMY; 2]);
     cluster.network.state().older.insert(device(1));
@@ -314,7 +380,7 @@ async fn an_older_version_is_not_asked_again_for_each_blob_that_it_has_taken() {
     cluster.record(0, &[blob], &[0, 1]);
 
     assert!(cluster.stores[0].confirm_copies(&[blob], device(1), WITHIN).await);
-    assert_eq!(cluster.network.state().streams, 1);
+    assert_eq!(cluster.network.state().streams, 0);
 }
 
 #[tokio::test(start_paused = true)]
