@@ -151,7 +151,7 @@ impl CommandHandler {
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
             has_system_killed: kills_before.has_grown(!ended.has_own_kill_count && (code != 0 || !stderr.is_empty())),
-            was_hit: ended.was_hit && !ended.has_own_kill_count,
+            was_hit: ended.was_hit,
             may_test_kill: reruns.should_test_kill
                 && !self.runs_worker
                 && reruns.permits_here(RerunCause::SuspectedKill),

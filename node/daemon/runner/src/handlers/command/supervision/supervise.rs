@@ -73,7 +73,7 @@ pub(crate) async fn supervise(
     let placeholders = bounds.placeholders.clone();
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
-    let has_own_kill_count = bounds.memory_kills.is_counted();
+    let own_kills = bounds.memory_kills.clone();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -174,7 +174,10 @@ pub(crate) async fn supervise(
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
-    Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit, has_own_kill_count, killed_after })
+
+    let has_own_kill_count = own_kills.is_counted();
+    let was_hit = if has_own_kill_count { own_kills.count() > 0 } else { peak.kills.was_hit };
+    Ok(CommandEnd { exit, why, whole, was_hit, has_own_kill_count, killed_after })
 }
 
 /// Environment variables that identify the processes of this attempt.
