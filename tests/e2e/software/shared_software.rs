@@ -374,8 +374,10 @@ pub fn beside_release(old: &std::path::Path) {
     });
     assert_eq!(run(&trio.nodes[0], &task(&["hello"], "hello")), "hello 2.0");
     assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
-    let waiting = submit(&trio.nodes[0], &task(&["hello"], "hello"));
-    until("the old device has it", PATIENCE, || trio.nodes[1].show(&waiting));
+    // `show` would not prove that the old device has the task, because that device can ask the others.
+    let accepted = call(&trio.nodes[0], "POST", "/v1/tasks?disks=3", &task(&["hello"], "hello"));
+    assert_eq!(accepted["acks"], 3, "{accepted:#}");
+    let waiting = accepted["task_id"].as_str().expect("an id").to_owned();
     trio.nodes[0].kill();
     trio.nodes[2].kill();
     // Once it has run a later task alone, it has had its chance with this one.
