@@ -91,6 +91,16 @@ build_releases() {
     done
 }
 
+# The tests of the releases start the program faketime. It fails if an ended process with its id has left its semaphore.
+guard_faketime() {
+    [ -x /usr/bin/faketime ] || return 0
+    install -m 755 /dev/stdin "$RC_CI_TMP/bin/faketime" <<'END'
+#!/bin/sh
+rm -f "/dev/shm/sem.faketime_sem_$$" "/dev/shm/faketime_shm_$$"
+exec /usr/bin/faketime "$@"
+END
+}
+
 # booted RELEASE CPU LEVEL
 booted() {
     step 'install an emulator' from_debian qemu-system-x86_64:qemu-system-x86 mke2fs:e2fsprogs lintian
