@@ -137,7 +137,11 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
 
 /// See [`RerunOptions::should_test_kill`].
 fn should_test_kill(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    let Some(record) = view.record(start.task).filter(|_| view.runs_alone(start.task)) else { return false };
+    if !view.runs_alone(start.task) {
+        return false;
+    }
+
+    let Some(record) = view.record(start.task) else { return false };
     let kills = [RerunCause::Kill, RerunCause::SuspectedKill, RerunCause::OutOfMemory, RerunCause::SuspectedMemory];
     let was_killed = kills.into_iter().any(|cause| has_failed_with(Some(record), cause));
 

@@ -69,7 +69,7 @@ impl BlobRepository {
     /// Call it once the peer has stored the records of these tasks. Until then, it may drop a copy to make room.
     #[doc(hidden)]
     pub async fn confirm_copies(&self, blobs: &[BlobRef], peer: DeviceId, within: Duration) -> bool {
-        // That release answers no survey, and would protect a second copy as a new one.
+        // Version 0.1.0 answers no survey, and would protect a second copy as a new one.
         if self.is_first_release(peer) == Some(true) {
             return true;
         }

@@ -1,8 +1,8 @@
 //! Keeps the copy of a result until the outcome that names it arrives. The holder reports that outcome only after the
 //! copy, and counts this disk in it.
 //!
-//! That the copy is new is not enough: tasks A and B have the same result, and the copy for B arrives. A's record then
-//! claims the blob, so it is no longer new, and A's user removes it. Without the pin for B, it would now give way.
+//! For example, tasks A and B have the same result, and the copy for B arrives. A's record then claims the blob, which
+//! ends its protection as a new blob, and A's user removes it. Only the pin for B keeps it on this disk.
 
 use super::BlobStore;
 use super::index::{BlobIndex, RECENT_COPY, StoreTime};
