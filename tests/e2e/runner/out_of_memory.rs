@@ -14,11 +14,15 @@ use tempfile::TempDir;
 
 const GROUP_BYTES: &str = "300000000";
 
-/// Holds 40 MB in a child of the shell until the file `go` exists in the directory `$0`.
-const WAITS: &str = r#"(head -c 40000000 /dev/zero; echo waits >&2; until [ -e "$0/go" ]; do sleep 0.02; done) |
-    tail -c 40000000 | wc -c"#;
+/// Holds 40 MB in a child of the shell until the directory `$0` has a file that is named after the run or the task.
+const WAITS: &str = r#"run=$RC_TASK_ID.$RC_TASK_EPOCH
+    waits() { echo $run waits >&2; until [ -e "$0/$run" ] || [ -e "$0/$RC_TASK_ID" ]; do sleep 0.02; done; }
+    (head -c 40000000 /dev/zero; waits) | tail -c 40000000 | wc -c"#;
 /// Bash exits with 0 and says nothing when `tail` is killed.
 const HUNGRY: &str = "(head -c 99000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c";
+/// One of three large programs is killed, so that the memory of the command falls by less than half.
+const ONE_OF_THREE: &str = "holds() { (head -c 70000000 /dev/zero; sleep 2) | tail -c 70000000 | wc -c; }
+    holds & holds & (head -c 70000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c; wait";
 
 /// A control group that limits the memory of its processes.
 struct SmallGroup(PathBuf);
@@ -94,20 +98,21 @@ impl SmallDevice {
         said.out.trim().to_owned()
     }
 
-    /// Runs [`WAITS`] and then `tail`. The command goes on just after the kill of another process.
-    fn run_beside_kill(&self, flags: &[&str], tail: &str) -> Value {
-        let go = self.signals.path().join("go");
+    /// Runs [`WAITS`] and then `tail`. Each of the first `kills` runs goes on just after the kill of another process.
+    fn run_beside_kills(&self, kills: u32, flags: &[&str], tail: &str) -> Value {
         let id = self.submit(flags, &format!("{WAITS}; {tail}"));
-        until("it waits", PATIENCE, || {
-            let logs = self.node.say(&["logs", &id]);
-            if logs.err.contains("waits") { Ok(()) } else { Err(format!("{logs:?}")) }
-        });
+        for _ in 0..kills {
+            let (go, _) = until("another run waits", PATIENCE, || {
+                let logs = self.node.say(&["logs", &id]);
+                let runs = logs.err.lines().filter_map(|line| line.strip_suffix(" waits"));
+                runs.map(|run| self.signals.path().join(run)).find(|go| !go.exists()).ok_or(format!("{logs:?}"))
+            });
+            self.group.kill_stranger();
+            fs::write(go, "").expect("a file");
+        }
 
-        self.group.kill_stranger();
-        fs::write(&go, "").expect("a file");
-        let task = self.node.result(&id, PATIENCE);
-        fs::remove_file(go).expect("it is there");
-        task
+        fs::write(self.signals.path().join(&id), "").expect("a file");
+        self.node.result(&id, PATIENCE)
     }
 }
 
@@ -122,17 +127,25 @@ fn causes(task: &Value) -> Vec<&str> {
 fn the_kill_of_another_program_fails_no_command() {
     let small = SmallDevice::start();
     // On a busy machine, the end may come too long after the kill to raise a suspicion.
-    let task = small.run_beside_kill(&[], "true");
+    let task = small.run_beside_kills(1, &[], "true");
     assert_eq!(task["result"]["stdout"], "40000000\n", "{task}");
     assert_eq!(task["status"], "completed", "{task}");
 
     let boasts = "echo Killed 3 mutants >&2";
-    let task = small.run_beside_kill(&[], boasts);
+    // The second run has a group of its own, which leaves no doubt.
+    let task = small.run_beside_kills(2, &[], boasts);
     assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec!["suspected_kill"]), "{task}");
 
-    // A group of its own leaves no doubt, so even a command with a grant succeeds.
-    let task = small.run_beside_kill(&["--memory-limit", "200MB", "--allow-network"], boasts);
-    assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec![]), "{task}");
+    // These must not run again, and get a group at once.
+    for flags in [
+        &["--allow-network"][..],
+        &["--crash-limit=1"],
+        &["--allow-network", "--memory-limit=200MB"],
+        &["--allow-network", "--cpu-limit=90"],
+    ] {
+        let task = small.run_beside_kills(1, flags, boasts);
+        assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec![]), "{flags:?}: {task}");
+    }
 }
 
 #[test]
@@ -144,6 +157,9 @@ fn a_pipeline_that_silently_loses_a_program_fails() {
         let task = small.node.result(&small.submit(flags, HUNGRY), PATIENCE);
         assert_eq!((task["cause"]["code"].as_str(), causes(&task)), (Some("lacked_memory"), expected), "{task}");
     }
+
+    let task = small.node.result(&small.submit(&["--allow-network"], ONE_OF_THREE), PATIENCE);
+    assert_eq!(task["cause"]["code"], "lacked_memory", "{task}");
 }
 
 #[test]

@@ -113,9 +113,10 @@ pub struct RerunOptions {
     pub has_run_unsandboxed: bool,
     /// The task has been started or passed on before.
     pub is_repeated: bool,
-    /// A second run should confirm a doubtful kill for memory: this one would rule the device out, because the attempt is
-    /// alone on it. No attempt was killed before, and the crash limit leaves room for a kill.
-    pub should_test_kill: bool,
+    /// The attempt has the device to itself, so a kill for memory rules the device out.
+    pub is_alone: bool,
+    /// No attempt was killed before, and the crash limit leaves room for a kill.
+    pub has_room_for_kill: bool,
     /// Its submitter may print its output while it runs.
     pub is_streamed: bool,
     /// Its submitter is older than 0.7.0, and prints the lines of each attempt if they differ.

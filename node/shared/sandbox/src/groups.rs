@@ -85,9 +85,23 @@ impl CgroupFactory {
     /// # Errors
     /// The system refuses. Nothing is left.
     pub fn make(&self, limits: &GroupLimits) -> io::Result<TaskCgroup> {
+        self.make_with(limits.controllers(), limits)
+    }
+
+    /// Creates a group that counts the kernel's kills for memory, even if memory has no limit.
+    pub(crate) fn make_counting(&self, limits: &GroupLimits) -> io::Result<TaskCgroup> {
+        let others = limits.controllers().filter(|controller| *controller != CgroupController::Memory);
+        self.make_with(others.chain([CgroupController::Memory]), limits)
+    }
+
+    fn make_with(
+        &self,
+        controllers: impl Iterator<Item = CgroupController>,
+        limits: &GroupLimits,
+    ) -> io::Result<TaskCgroup> {
         let name = format!("task-{}", self.next.fetch_add(1, Ordering::Relaxed));
-        let mut group = TaskCgroup { parts: Vec::new() };
-        for controller in limits.controllers() {
+        let mut group = TaskCgroup { parts: Vec::new(), has_memory_limit: limits.memory_bytes.is_some() };
+        for controller in controllers {
             let Some(place) = self.place(controller) else { continue };
             let dir = place.dir.join(&name);
             if group.parts.iter().all(|part| part.dir != dir) {
@@ -125,7 +139,7 @@ impl CgroupDir {
                 put("cpu.cfs_quota_us", quota.to_string())
             }
             (CgroupController::Memory, version) => {
-                let bytes = limits.memory_bytes.unwrap_or(0).to_string();
+                let Some(bytes) = limits.memory_bytes.map(|bytes| bytes.to_string()) else { return Ok(()) };
                 if version == CgroupVersion::Two {
                     put("memory.max", bytes)?;
                     // Excess memory must not go to swap instead. Fails on systems without swap accounting.
@@ -152,15 +166,14 @@ fn number(file: &Path, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
 }
 
-/// Counts the processes of a group that the kernel killed because the memory limit was reached, as long as the group
-/// exists.
+/// Counts the processes of a group that the kernel killed for lack of memory, as long as the group exists.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryKills(Option<PathBuf>);
 
 impl MemoryKills {
-    /// Whether there is a group, and the kernel counts its kills, which it does since Linux 4.13.
-    pub fn is_counted(&self) -> bool {
-        self.read().is_some()
+    /// Whether a process was killed; `None` without a group, and before Linux 4.13, which does not count.
+    pub fn has_any(&self) -> Option<bool> {
+        self.read().map(|count| count > 0)
     }
 
     /// The number so far; 0 without a group.
@@ -177,6 +190,7 @@ impl MemoryKills {
 #[derive(Debug)]
 pub struct TaskCgroup {
     parts: Vec<CgroupDir>,
+    has_memory_limit: bool,
 }
 
 impl TaskCgroup {
@@ -206,7 +220,7 @@ impl TaskCgroup {
 
     /// Whether the group limits memory.
     pub fn limits_memory(&self) -> bool {
-        self.part(CgroupController::Memory).is_some()
+        self.has_memory_limit && self.part(CgroupController::Memory).is_some()
     }
 
     /// Whether the kernel has begun to count the task's CPU time against its limit.
@@ -214,7 +228,7 @@ impl TaskCgroup {
         self.part(CgroupController::Cpu).and_then(|part| part.number("cpu.stat", "nr_periods ")) > Some(0)
     }
 
-    /// Number of processes that the kernel killed because the memory limit was reached.
+    /// Number of processes that the kernel killed for lack of memory.
     pub fn out_of_memory(&self) -> u64 {
         self.memory_kills().count()
     }

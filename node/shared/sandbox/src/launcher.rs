@@ -59,6 +59,15 @@ struct GroupSupport {
     memory: bool,
 }
 
+impl GroupSupport {
+    /// The limits that work here. `None` if those on CPU time and memory are not among them.
+    fn enforced(self, limits: GroupLimits) -> Option<GroupLimits> {
+        let cpu_percent = limits.cpu_percent.filter(|_| self.cpu);
+        let memory_bytes = limits.memory_bytes.filter(|_| self.memory);
+        (cpu_percent.is_some() || memory_bytes.is_some()).then_some(GroupLimits { cpu_percent, memory_bytes, ..limits })
+    }
+}
+
 impl Sandbox {
     /// Tests the tiers, the highest first. Where none works, programs run on [`SandboxTier::Limits`]. Waits for
     /// as long as the device stalls or is short of memory, because only a refusal rules a tier out.
@@ -156,15 +165,26 @@ impl Sandbox {
     /// The system refuses.
     pub fn group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
         let Some((groups, supported)) = &self.groups else { return Ok(None) };
-        let limits = GroupLimits {
-            cpu_percent: limits.cpu_percent.filter(|_| supported.cpu),
-            memory_bytes: limits.memory_bytes.filter(|_| supported.memory),
-            ..limits
-        };
-        if limits.cpu_percent.is_none() && limits.memory_bytes.is_none() {
-            return Ok(None);
+        supported.enforced(limits).map(|limits| groups.make(&limits)).transpose()
+    }
+
+    /// As [`group`](Self::group), but a program without a limit on memory also gets a group that counts its killed
+    /// processes, where that is possible.
+    ///
+    /// # Errors
+    /// The system refuses a limit.
+    #[doc(hidden)]
+    pub fn counting_group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
+        if let Some((groups, supported)) = &self.groups
+            && supported.memory
+            && kernel_version() >= [4, 13]
+        {
+            match groups.make_counting(&supported.enforced(limits).unwrap_or_default()) {
+                Ok(group) => return Ok(Some(group)),
+                Err(error) => tracing::debug!(%error, "cannot create a control group that counts kills"),
+            }
         }
-        groups.make(&limits).map(Some)
+        self.group(limits)
     }
 
     /// The tier on which programs run.

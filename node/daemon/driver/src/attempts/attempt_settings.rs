@@ -120,7 +120,8 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         lacks_sandbox: !capacity.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
         is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
-        should_test_kill: should_test_kill(start, view),
+        is_alone: view.runs_alone(start.task),
+        has_room_for_kill: has_room_for_kill(start, view),
         others,
         other_homes,
         submitter,
@@ -135,12 +136,8 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
     }
 }
 
-/// See [`RerunOptions::should_test_kill`].
-fn should_test_kill(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    if !view.runs_alone(start.task) {
-        return false;
-    }
-
+/// See [`RerunOptions::has_room_for_kill`].
+fn has_room_for_kill(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     let Some(record) = view.record(start.task) else { return false };
     let kills = [RerunCause::Kill, RerunCause::SuspectedKill, RerunCause::OutOfMemory, RerunCause::SuspectedMemory];
     let was_killed = kills.into_iter().any(|cause| has_failed_with(Some(record), cause));

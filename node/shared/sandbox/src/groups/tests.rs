@@ -47,6 +47,15 @@ fn version_2_is_used_where_the_subtree_is_the_nodes_own() {
     fs::write(own.join(format!("{node}/task-0/cgroup.procs")), "").unwrap();
     assert!(!group.has_processes());
     assert_eq!(group.procs_fds().unwrap().len(), 1);
+
+    let counting = groups.make_counting(&GroupLimits::default()).unwrap();
+    assert_eq!(
+        fs::read_dir(own.join(format!("{node}/task-1"))).unwrap().count(),
+        0,
+        "it has no limit, not even on swap"
+    );
+    fs::write(own.join(format!("{node}/task-1/memory.events")), "oom 0\noom_kill 1\n").unwrap();
+    assert_eq!((counting.limits_memory(), counting.memory_kills().has_any()), (false, Some(true)));
 }
 
 #[test]

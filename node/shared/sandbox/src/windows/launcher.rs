@@ -88,6 +88,15 @@ impl Sandbox {
         Ok(limits.cpu_percent.filter(|_| self.limits_cpu).map(|_| TaskCgroup(limits)))
     }
 
+    /// The same as [`group`](Self::group), because there are no kills to count.
+    ///
+    /// # Errors
+    /// None on Windows.
+    #[doc(hidden)]
+    pub fn counting_group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
+        self.group(limits)
+    }
+
     /// The tier on which programs run.
     pub const fn tier(&self) -> SandboxTier {
         SandboxTier::Limits
@@ -191,9 +200,9 @@ impl TaskCgroup {
 pub struct MemoryKills;
 
 impl MemoryKills {
-    /// Never.
-    pub const fn is_counted(&self) -> bool {
-        false
+    /// Always `None`.
+    pub const fn has_any(&self) -> Option<bool> {
+        None
     }
 
     /// Always 0.

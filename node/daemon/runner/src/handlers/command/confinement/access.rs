@@ -5,14 +5,23 @@ use std::path::PathBuf;
 use rc_node_handler::TaskContext;
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::{AccessPolicy, GroupLimits, SandboxTier, TaskCgroup};
+use rc_scheduler::RerunCause;
 
 use super::granted_paths;
 use super::home::TaskDirs;
 use crate::handlers::command::CommandHandler;
 use crate::handlers::command::diagnosis::launch_error::group_failed;
+use crate::handlers::command::supervision::replica;
 
 impl CommandHandler {
-    /// Creates a control group, if the task asks for limits that need one.
+    /// Whether the command may run again if the kill of some process for memory seems to have hit it.
+    pub(crate) fn may_repeat_after_kill(&self, ctx: &TaskContext) -> bool {
+        let reruns = &ctx.settings().reruns;
+        reruns.has_room_for_kill && !self.runs_worker && reruns.permits_here(RerunCause::SuspectedKill)
+    }
+
+    /// Creates a control group, if the task asks for limits that need one, or if a suspected kill would fail it. Other
+    /// commands start faster without one.
     pub(crate) fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
         let limits = ctx.limits();
         let asked = GroupLimits {
@@ -20,7 +29,8 @@ impl CommandHandler {
             memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
             processes: Some(limits.processes_max),
         };
-        self.shelter.group(asked).map_err(group_failed)
+        let needs_count = replica::key_of(ctx).is_none() && !self.may_repeat_after_kill(ctx);
+        if needs_count { self.shelter.counting_group(asked) } else { self.shelter.group(asked) }.map_err(group_failed)
     }
 
     /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the

@@ -8,8 +8,8 @@ use rc_node_model::task::error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{
-    LaunchError, PortDetours, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier, SandboxedProcess,
-    SocketSource, TaskCgroup,
+    LaunchError, MemoryKills, PortDetours, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier,
+    SandboxedProcess, SocketSource, TaskCgroup,
 };
 use rc_node_serve::ClientOrigin;
 use rc_node_workdirs::RoomUser;
@@ -238,6 +238,7 @@ impl CommandHandler {
         let routes = routes.serve(sockets.as_ref(), origin).await?;
         ctx.set_device_fault(None);
         drop(hold);
+        let own_kills = group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default();
         let bounds = UsageLimits {
             placeholders: inputs.placeholders.clone(),
             #[cfg(target_os = "linux")]
@@ -257,7 +258,8 @@ impl CommandHandler {
             room_user: if ctx.settings().scope.is_own_job { RoomUser::OwnJob } else { RoomUser::Other },
             may_rest: is_replica,
             stop_time: Duration::ZERO,
-            memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
+            memory_kills: if grouped { own_kills.clone() } else { MemoryKills::default() },
+            own_kills,
         };
         Ok(LaunchedCommand { process, bounds, group, sockets, routes })
     }

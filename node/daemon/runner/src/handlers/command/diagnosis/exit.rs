@@ -32,7 +32,9 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) scripts: &'a str,
     /// Whether the system has killed any process for memory meanwhile; `None` if it does not say.
     pub(crate) has_system_killed: Option<bool>,
-    /// The command's memory fell at the moment of such a kill.
+    /// Only the command's own processes were counted for that.
+    pub(crate) is_kill_own: bool,
+    /// It has lost a process, or its memory fell at the moment of a kill.
     pub(crate) was_hit: bool,
     /// A second run may show whether such a kill has hit the command.
     pub(crate) may_test_kill: bool,
@@ -85,6 +87,9 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     let is_victim = has_system_killed.map_or(is_killed, |has| has && (is_killed || mentions_kill(stderr)));
     if facts.was_hit || is_large && is_victim {
         let megabytes = facts.peak_bytes / 1_000_000;
+        if code == 0 && facts.is_kill_own {
+            return no_memory(OutOfMemory, format!("the system killed a part of it at {megabytes} MB"));
+        }
         if code == 0 {
             // The killed process may have been another program's.
             let cause = if facts.may_test_kill { SuspectedKill } else { OutOfMemory };
@@ -163,6 +168,7 @@ mod tests {
                     stderr,
                     scripts: "",
                     has_system_killed,
+                    is_kill_own: false,
                     was_hit: false,
                     may_test_kill: false,
                     peak_bytes: VICTIM_BYTES_MIN,

@@ -140,7 +140,6 @@ impl CommandHandler {
         let stdout = if self.runs_worker { "" } else { result.output.stdout.as_str() };
         let stderr = if self.runs_worker { "" } else { result.output.stderr.as_str() };
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
-        let reruns = &ctx.settings().reruns;
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,
             software: &payload.software,
@@ -150,11 +149,12 @@ impl CommandHandler {
             stdout,
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
-            has_system_killed: kills_before.has_grown(!ended.has_own_kill_count && (code != 0 || !stderr.is_empty())),
+            has_system_killed: ended
+                .has_lost_process
+                .or_else(|| kills_before.has_grown(code != 0 || !stderr.is_empty())),
+            is_kill_own: ended.has_lost_process.is_some(),
             was_hit: ended.was_hit,
-            may_test_kill: reruns.should_test_kill
-                && !self.runs_worker
-                && reruns.permits_here(RerunCause::SuspectedKill),
+            may_test_kill: ctx.settings().reruns.is_alone && self.may_repeat_after_kill(ctx),
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::system::android::is_android(),

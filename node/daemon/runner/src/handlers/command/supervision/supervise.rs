@@ -22,8 +22,8 @@ pub(crate) struct CommandEnd {
     pub(crate) whole: OutputSpill,
     /// The system has probably killed one of its processes for memory.
     pub(crate) was_hit: bool,
-    /// The kernel counts its killed processes apart, so the kills that the node sees are those of others.
-    pub(crate) has_own_kill_count: bool,
+    /// Whether it really has; only known if the command has a control group.
+    pub(crate) has_lost_process: Option<bool>,
     /// The time after which the processes of a replica had not ended, and were killed.
     pub(crate) killed_after: Option<Duration>,
 }
@@ -73,7 +73,7 @@ pub(crate) async fn supervise(
     let placeholders = bounds.placeholders.clone();
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
-    let own_kills = bounds.memory_kills.clone();
+    let own_kills = bounds.own_kills.clone();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -175,9 +175,9 @@ pub(crate) async fn supervise(
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
 
-    let has_own_kill_count = own_kills.is_counted();
-    let was_hit = if has_own_kill_count { own_kills.count() > 0 } else { peak.kills.was_hit };
-    Ok(CommandEnd { exit, why, whole, was_hit, has_own_kill_count, killed_after })
+    let has_lost_process = own_kills.has_any();
+    let was_hit = has_lost_process.unwrap_or(peak.kills.was_hit);
+    Ok(CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after })
 }
 
 /// Environment variables that identify the processes of this attempt.

@@ -62,6 +62,8 @@ pub(crate) struct UsageLimits {
     pub(crate) stop_time: Duration,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(crate) memory_kills: MemoryKills,
+    /// Its processes that the kernel has killed for memory, with or without a limit.
+    pub(crate) own_kills: MemoryKills,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
     /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
     pub(crate) ending: tokio_util::sync::CancellationToken,

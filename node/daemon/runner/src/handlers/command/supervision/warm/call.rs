@@ -109,7 +109,8 @@ pub(super) async fn call(
     } else if !answered.is_cancelled() && has_exited_unread(&why, stdin, written) {
         end = CallEnd::Unread;
     }
-    let ended = CommandEnd { exit, why, whole, was_hit: false, has_own_kill_count: false, killed_after: None };
+    let has_lost_process = warm.own_kills.has_any();
+    let ended = CommandEnd { exit, why, whole, was_hit: false, has_lost_process, killed_after: None };
     Ok(CallOutcome { end, ended, reported: None })
 }
 
@@ -176,7 +177,8 @@ pub(super) async fn converse(
     }
     // The reason for a stop counts more than an error with which the handler has answered it.
     let reported = if was_stopped && end != CallEnd::NotOneLine { None } else { apply(ctx, said) };
-    let ended = CommandEnd { exit, why, whole, was_hit: false, has_own_kill_count: false, killed_after: None };
+    let has_lost_process = warm.own_kills.has_any();
+    let ended = CommandEnd { exit, why, whole, was_hit: false, has_lost_process, killed_after: None };
     Ok(CallOutcome { end, ended, reported })
 }
 
