@@ -14,10 +14,10 @@ use tempfile::TempDir;
 
 const GROUP_BYTES: &str = "300000000";
 
-/// Holds 40 MB in a child of the shell until the directory `$0` has a file that is named after the run or the task.
-const WAITS: &str = r#"run=$RC_TASK_ID.$RC_TASK_EPOCH
-    waits() { echo $run waits >&2; until [ -e "$0/$run" ] || [ -e "$0/$RC_TASK_ID" ]; do sleep 0.02; done; }
+/// Holds 40 MB in a child of the shell until the directory `$0` has a file that is named after the task.
+const WAITS: &str = r#"waits() { sleep 0.5; echo waits >&2; until [ -e "$0/$RC_TASK_ID" ]; do sleep 0.02; done; }
     (head -c 40000000 /dev/zero; waits) | tail -c 40000000 | wc -c"#;
+const BOASTS: &str = "echo Killed 3 mutants >&2";
 /// Bash exits with 0 and says nothing when `tail` is killed.
 const HUNGRY: &str = "(head -c 99000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c";
 /// One of three large programs is killed, so that the memory of the command falls by less than half.
@@ -50,6 +50,13 @@ impl SmallGroup {
         ["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, &procs].map(String::from).into()
     }
 
+    /// The same, but the program cannot create groups, like that of an ordinary user in a terminal.
+    fn prefix_without_rights(&self) -> Vec<String> {
+        let group = self.0.display().to_string();
+        let read_only = ["unshare", "--mount", "sh", "-c", r#"mount -o bind,ro "$0" "$0" && exec "$@""#, &group];
+        [self.prefix(), read_only.map(String::from).into()].concat()
+    }
+
     /// Lets the kernel kill a process of the group that belongs to no command.
     fn kill_stranger(&self) {
         let prefix = self.prefix();
@@ -77,7 +84,7 @@ struct SmallDevice {
 }
 
 impl SmallDevice {
-    fn start() -> Self {
+    fn start(prefix: fn(&SmallGroup) -> Vec<String>) -> Self {
         let [dir, signals] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let group = SmallGroup::new(dir.path().file_name().expect("it has one"));
         fs::set_permissions(&signals, fs::Permissions::from_mode(0o755)).expect("it is ours");
@@ -85,7 +92,7 @@ impl SmallDevice {
         let flags =
             ["--allow=command,network_access,read_files", "--max-concurrent-tasks=2", "--allowed-path", readable];
         let mut node = device(&dir, "attic", &flags);
-        node.prefix = group.prefix();
+        node.prefix = prefix(&group);
         node.start();
         Self { node, group, signals, _dir: dir }
     }
@@ -98,19 +105,19 @@ impl SmallDevice {
         said.out.trim().to_owned()
     }
 
-    /// Runs [`WAITS`] and then `tail`. Each of the first `kills` runs goes on just after the kill of another process.
-    fn run_beside_kills(&self, kills: u32, flags: &[&str], tail: &str) -> Value {
-        let id = self.submit(flags, &format!("{WAITS}; {tail}"));
-        for _ in 0..kills {
-            let (go, _) = until("another run waits", PATIENCE, || {
-                let logs = self.node.say(&["logs", &id]);
-                let runs = logs.err.lines().filter_map(|line| line.strip_suffix(" waits"));
-                runs.map(|run| self.signals.path().join(run)).find(|go| !go.exists()).ok_or(format!("{logs:?}"))
-            });
-            self.group.kill_stranger();
-            fs::write(go, "").expect("a file");
-        }
+    fn run(&self, flags: &[&str], script: &str) -> Value {
+        self.node.result(&self.submit(flags, script), PATIENCE)
+    }
 
+    /// Runs [`WAITS`] and then `tail`. The command goes on just after the kill of another process.
+    fn run_beside_kill(&self, flags: &[&str], tail: &str) -> Value {
+        let id = self.submit(flags, &format!("{WAITS}; {tail}"));
+        until("it waits", PATIENCE, || {
+            let logs = self.node.say(&["logs", &id]);
+            if logs.err.contains("waits") { Ok(()) } else { Err(format!("{logs:?}")) }
+        });
+
+        self.group.kill_stranger();
         fs::write(self.signals.path().join(&id), "").expect("a file");
         self.node.result(&id, PATIENCE)
     }
@@ -122,50 +129,61 @@ fn causes(task: &Value) -> Vec<&str> {
     attempts.filter_map(|attempt| attempt["cause"].as_str()).collect()
 }
 
+fn assert_completed(task: &Value, expected_causes: &[&str]) {
+    assert_eq!((task["status"].as_str(), &causes(task)[..]), (Some("completed"), expected_causes), "{task}");
+    assert_eq!(task["result"]["stdout"], "40000000\n", "{task}");
+}
+
+fn assert_lacked_memory(task: &Value, expected_causes: &[&str]) {
+    assert_eq!((task["cause"]["code"].as_str(), &causes(task)[..]), (Some("lacked_memory"), expected_causes), "{task}");
+}
+
 #[test]
 #[ignore = "needs control groups"]
-fn the_kill_of_another_program_fails_no_command() {
-    let small = SmallDevice::start();
-    // On a busy machine, the end may come too long after the kill to raise a suspicion.
-    let task = small.run_beside_kills(1, &[], "true");
-    assert_eq!(task["result"]["stdout"], "40000000\n", "{task}");
-    assert_eq!(task["status"], "completed", "{task}");
-
-    let boasts = "echo Killed 3 mutants >&2";
-    // The second run has a group of its own, which leaves no doubt.
-    let task = small.run_beside_kills(2, &[], boasts);
-    assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec!["suspected_kill"]), "{task}");
-
-    // These must not run again, and get a group at once.
+fn the_kill_of_another_program_neither_fails_nor_repeats_a_command() {
+    let small = SmallDevice::start(SmallGroup::prefix);
     for flags in [
-        &["--allow-network"][..],
+        &[][..],
+        &["--cpu-limit=90"],
+        &["--allow-network"],
         &["--crash-limit=1"],
         &["--allow-network", "--memory-limit=200MB"],
-        &["--allow-network", "--cpu-limit=90"],
     ] {
-        let task = small.run_beside_kills(1, flags, boasts);
-        assert_eq!((task["status"].as_str(), causes(&task)), (Some("completed"), vec![]), "{flags:?}: {task}");
+        assert_completed(&small.run_beside_kill(flags, BOASTS), &[]);
     }
 }
 
 #[test]
 #[ignore = "needs control groups"]
 fn a_pipeline_that_silently_loses_a_program_fails() {
-    let small = SmallDevice::start();
-    let cases = [(&[][..], vec!["suspected_kill"]), (&["--allow-network"], vec![]), (&["--crash-limit=1"], vec![])];
-    for (flags, expected) in cases {
-        let task = small.node.result(&small.submit(flags, HUNGRY), PATIENCE);
-        assert_eq!((task["cause"]["code"].as_str(), causes(&task)), (Some("lacked_memory"), expected), "{task}");
+    let small = SmallDevice::start(SmallGroup::prefix);
+    for flags in [&[][..], &["--allow-network"]] {
+        for script in [HUNGRY, ONE_OF_THREE] {
+            assert_lacked_memory(&small.run(flags, script), &[]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn without_the_right_to_create_groups_a_second_run_decides() {
+    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
+    assert_completed(&small.run_beside_kill(&[], BOASTS), &["suspected_kill"]);
+    assert_lacked_memory(&small.run(&[], HUNGRY), &["suspected_kill"]);
+    for flag in ["--allow-network", "--crash-limit=1"] {
+        assert_lacked_memory(&small.run(&[flag], HUNGRY), &[]);
     }
 
-    let task = small.node.result(&small.submit(&["--allow-network"], ONE_OF_THREE), PATIENCE);
-    assert_eq!(task["cause"]["code"], "lacked_memory", "{task}");
+    let tells_exit_status = rc_rig::succeeds("(echo 6.15; uname -r) | sort --version-sort --check=quiet");
+    if tells_exit_status {
+        assert_lacked_memory(&small.run(&[], ONE_OF_THREE), &["suspected_kill"]);
+    }
 }
 
 #[test]
 #[ignore = "needs control groups"]
 fn beside_another_command_the_first_silent_kill_reserves_more_memory() {
-    let small = SmallDevice::start();
+    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
     let has_attempts = |id: &str, count: usize| {
         until("the attempt has begun", PATIENCE, || {
             let task = small.node.show(id)?;

@@ -2,7 +2,7 @@
 //! a way that lets each of them finish. Does not know why.
 
 use super::tree::{self, members};
-use super::{SandboxTier, survivors};
+use super::{SandboxTier, TaskCgroup, survivors};
 use rc_node_base::locks::locked;
 use rc_node_base::system::processes::ProcessStat;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
@@ -141,12 +141,24 @@ impl TaskProcesses {
         if !(self.claim)() {
             return BTreeSet::new();
         }
+        let mut pids = self.unclaimed_pids();
+        pids.extend(reasons.terminated.iter().filter(|pid| is_alive(**pid)));
+        pids
+    }
+
+    fn unclaimed_pids(&self) -> BTreeSet<i32> {
         let mut pids = members(proc(), self.leader, self.tier);
         if self.tier == SandboxTier::Namespaces {
             pids.remove(&self.leader);
         }
-        pids.extend(reasons.terminated.iter().filter(|pid| is_alive(**pid)));
         pids
+    }
+
+    /// Moves the processes into a control group, and returns whether all are in it. Their sandbox stays fit for another
+    /// program, so the task's process must not be dropped meanwhile.
+    #[doc(hidden)]
+    pub fn move_into(&self, group: &TaskCgroup) -> bool {
+        group.take_in(|| self.unclaimed_pids()).unwrap_or(false)
     }
 
     fn signal_group(&self, signal: Signal) {

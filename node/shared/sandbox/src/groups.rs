@@ -11,6 +11,7 @@ mod place;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -28,6 +29,8 @@ const QUOTA_MICROS_MIN: u64 = 1_000;
 /// Attempts to remove a group, because dead processes leave it with a short delay.
 const REMOVE_TRIES: u32 = 20;
 const REMOVE_PAUSE: Duration = Duration::from_millis(10);
+/// Searches for processes that are still outside of a group.
+const MOVE_ROUNDS_MAX: u32 = 20;
 
 /// A resource that a group can limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -212,6 +215,30 @@ impl TaskCgroup {
     #[deprecated(since = "0.2.0", note = "use `procs_fds`")]
     pub fn doors(&self) -> io::Result<Vec<OwnedFd>> {
         self.procs_fds()
+    }
+
+    /// Moves the running processes that `find` lists into the group's part for memory, and returns whether all are in it.
+    pub(crate) fn take_in(&self, find: impl Fn() -> BTreeSet<i32>) -> io::Result<bool> {
+        let Some(part) = self.part(CgroupController::Memory) else { return Ok(false) };
+        let procs = part.dir.join("cgroup.procs");
+
+        // A process may fork between the search and its move; the next round finds the child.
+        let mut inside = BTreeSet::new();
+        for _ in 0..MOVE_ROUNDS_MAX {
+            let found = find();
+            inside.extend(fs::read_to_string(&procs)?.lines().flat_map(str::parse::<i32>));
+            if found.is_subset(&inside) {
+                return Ok(true);
+            }
+
+            for pid in found.into_iter().filter(|pid| inside.insert(*pid)) {
+                match fs::write(&procs, pid.to_string()) {
+                    Err(error) if error.raw_os_error() == Some(libc::ESRCH) => {}
+                    moved => moved?,
+                }
+            }
+        }
+        Ok(false)
     }
 
     fn part(&self, controller: CgroupController) -> Option<&CgroupDir> {

@@ -159,6 +159,12 @@ impl Sandbox {
         self.groups.as_ref().is_some_and(|(_, supported)| supported.cpu)
     }
 
+    /// Whether a program can get a control group that counts its processes that were killed for memory.
+    #[doc(hidden)]
+    pub fn can_count_kills(&self) -> bool {
+        self.groups.as_ref().is_some_and(|(_, supported)| supported.memory) && kernel_version() >= [4, 13]
+    }
+
     /// Creates a control group for one program. `None` if it would have no CPU or memory limit that works here.
     ///
     /// # Errors
@@ -176,8 +182,7 @@ impl Sandbox {
     #[doc(hidden)]
     pub fn counting_group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
         if let Some((groups, supported)) = &self.groups
-            && supported.memory
-            && kernel_version() >= [4, 13]
+            && self.can_count_kills()
         {
             match groups.make_counting(&supported.enforced(limits).unwrap_or_default()) {
                 Ok(group) => return Ok(Some(group)),

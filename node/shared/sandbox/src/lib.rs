@@ -24,6 +24,8 @@ mod freeze;
 #[cfg(unix)]
 mod groups;
 #[cfg(unix)]
+mod large_processes;
+#[cfg(unix)]
 mod launcher;
 #[cfg(unix)]
 mod lifeline;
@@ -147,7 +149,7 @@ pub use process::{ProcessExit, SandboxedProcess};
 pub use rc_node_base::system::isolation::{SandboxReport, SandboxTier};
 #[cfg(unix)]
 pub use rustix::process::Signal;
-pub use shared::{GroupLimits, SandboxConfig, TreeActivity, TreeUsage};
+pub use shared::{GroupLimits, SandboxConfig, TreeActivity, TreeUsage, VICTIM_BYTES_MIN};
 #[cfg(unix)]
 pub use sys::own_usage;
 #[cfg(unix)]

@@ -3,6 +3,10 @@
 use super::SandboxTier;
 use std::path::PathBuf;
 
+/// The system kills large processes when memory runs out, so a smaller one was ended by something else.
+#[doc(hidden)]
+pub const VICTIM_BYTES_MIN: u64 = 12 << 20;
+
 /// Settings of a shelter.
 #[derive(Debug, Clone)]
 pub struct SandboxConfig {
@@ -33,6 +37,8 @@ pub struct TreeActivity {
     pub usage: TreeUsage,
     /// One of their threads runs, or waits for a core or a disk.
     pub is_runnable: bool,
+    /// SIGKILL has ended a large process since the last measurement. Only Linux 6.15 and newer tell.
+    pub has_lost_process: bool,
 }
 
 /// Usage of all processes of a task together.

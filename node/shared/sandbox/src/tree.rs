@@ -1,5 +1,6 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
+use rc_node_base::locks::locked;
 use rc_node_base::system::processes::{PROCESSES_MAX, ProcessStat, below, depth, pids};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,16 +22,21 @@ const THREADS_READ_MAX: usize = 32;
 pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
     let mut sum = TreeUsage::default();
     let mut is_runnable = false;
+    let mut large = locked(&search.large);
+    let has_lost_process = large.take_killed();
     for pid in search.members().into_iter().take(PROCESSES_MAX) {
         let dir = search.dir_of(pid);
         if let Some(stat) = ProcessStat::read(&dir) {
+            let memory_bytes = memory(&dir).unwrap_or(0);
+            large.measured(pid, memory_bytes);
+
             sum.processes += 1;
             sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
-            sum.memory_bytes = sum.memory_bytes.saturating_add(memory(&dir).unwrap_or(0));
+            sum.memory_bytes = sum.memory_bytes.saturating_add(memory_bytes);
             is_runnable = is_runnable || stat.is_runnable || stat.threads > 1 && has_runnable_thread(&dir);
         }
     }
-    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable })
+    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable, has_lost_process })
 }
 
 fn has_runnable_thread(process: &Path) -> bool {

@@ -88,7 +88,13 @@ impl Sandbox {
         Ok(limits.cpu_percent.filter(|_| self.limits_cpu).map(|_| TaskCgroup(limits)))
     }
 
-    /// The same as [`group`](Self::group), because there are no kills to count.
+    /// Never, because there are no kills to count.
+    #[doc(hidden)]
+    pub const fn can_count_kills(&self) -> bool {
+        false
+    }
+
+    /// The same as [`group`](Self::group).
     ///
     /// # Errors
     /// None on Windows.

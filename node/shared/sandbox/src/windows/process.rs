@@ -80,6 +80,12 @@ impl ProcessExit {
 pub struct TaskProcesses(Arc<JobObject>);
 
 impl TaskProcesses {
+    /// No process can move to another job.
+    #[doc(hidden)]
+    pub const fn move_into(&self, _group: &super::TaskCgroup) -> bool {
+        false
+    }
+
     /// Windows is not asked for the ports of processes.
     pub const fn listens_on(&self, _port: u16) -> Option<bool> {
         None
@@ -150,7 +156,7 @@ impl SandboxedProcess {
     #[doc(hidden)]
     pub fn activity_sampler(&self) -> impl Fn() -> Option<crate::TreeActivity> + Clone + Send + Sync + 'static + use<> {
         let job = Arc::clone(&self.job);
-        move || job.usage().map(|usage| crate::TreeActivity { usage, is_runnable: false })
+        move || job.usage().map(|usage| crate::TreeActivity { usage, ..Default::default() })
     }
 
     /// All processes of the task.

@@ -20,8 +20,8 @@ impl CommandHandler {
         reruns.has_room_for_kill && !self.runs_worker && reruns.permits_here(RerunCause::SuspectedKill)
     }
 
-    /// Creates a control group, if the task asks for limits that need one, or if a suspected kill would fail it. Other
-    /// commands start faster without one.
+    /// Creates a control group, if the task asks for limits that need one, or if even its first moments must
+    /// leave no doubt about a kill. Other commands get one later.
     pub(crate) fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
         let limits = ctx.limits();
         let asked = GroupLimits {
@@ -29,8 +29,10 @@ impl CommandHandler {
             memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
             processes: Some(limits.processes_max),
         };
-        let needs_count = replica::key_of(ctx).is_none() && !self.may_repeat_after_kill(ctx);
-        if needs_count { self.shelter.counting_group(asked) } else { self.shelter.group(asked) }.map_err(group_failed)
+        let needs_count = asked.cpu_percent.is_some() || !self.may_repeat_after_kill(ctx);
+        let is_counted = needs_count && replica::key_of(ctx).is_none();
+        let group = if is_counted { self.shelter.counting_group(asked) } else { self.shelter.group(asked) };
+        group.map_err(group_failed)
     }
 
     /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the

@@ -1,6 +1,7 @@
 //! Starts the program of a command in its sandbox.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_handler::TaskContext;
@@ -239,6 +240,7 @@ impl CommandHandler {
         ctx.set_device_fault(None);
         drop(hold);
         let own_kills = group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default();
+        let needs_late_group = group.is_none() && !is_replica && self.shelter.can_count_kills();
         let bounds = UsageLimits {
             placeholders: inputs.placeholders.clone(),
             #[cfg(target_os = "linux")]
@@ -260,6 +262,7 @@ impl CommandHandler {
             stop_time: Duration::ZERO,
             memory_kills: if grouped { own_kills.clone() } else { MemoryKills::default() },
             own_kills,
+            late_group_maker: needs_late_group.then(|| Arc::clone(&self.shelter)),
         };
         Ok(LaunchedCommand { process, bounds, group, sockets, routes })
     }

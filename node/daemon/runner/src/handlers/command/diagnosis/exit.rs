@@ -8,10 +8,9 @@ use rc_node_guess::errors::{missing_program, python};
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_model::command::result::MissingSoftware;
 use rc_node_model::command::software_request::{MissingModule, SoftwareRequest};
-use rc_node_sandbox::Signal;
+use rc_node_sandbox::{Signal, VICTIM_BYTES_MIN};
 use rc_scheduler::{AttemptOutcome, RerunCause};
 
-use super::memory::VICTIM_BYTES_MIN;
 use super::{missing, surroundings};
 
 /// The exit code of a process that got `SIGKILL`, and of a shell whose last program did.

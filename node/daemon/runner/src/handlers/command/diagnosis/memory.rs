@@ -2,14 +2,12 @@
 //! has killed for that reason in a control group, but not which.
 
 use rc_node_base::locks::locked;
+use rc_node_sandbox::VICTIM_BYTES_MIN;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
-
-/// The system kills large processes, so a smaller command was ended by something else.
-pub(crate) const VICTIM_BYTES_MIN: u64 = 12 << 20;
 
 /// The number of processes that the system has killed for lack of memory; `None` where it does not say, as on Android.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,8 +56,8 @@ fn kills_in(counters: &mut File) -> Option<u64> {
     lines.find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
-/// Notices when the memory of a command falls at the moment of a kill. Bash says nothing about a killed program in the
-/// middle of a pipeline, which then succeeds with a part of its output.
+/// For a command without a control group: notices when it loses a process or half of its memory at the moment of a kill.
+/// Bash says nothing about a killed program in the middle of a pipeline, which then succeeds with a part of its output.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KillWatch {
     /// At the last two looks, because a killed process takes a moment to go.
@@ -94,9 +92,11 @@ impl Default for KillWatch {
 
 impl KillWatch {
     /// Notes the processes and the memory that the command has now.
-    pub(crate) fn measured(&mut self, processes: u32, bytes: u64) {
+    pub(crate) fn measured(&mut self, processes: u32, bytes: u64, has_lost_process: bool) {
+        let kills = SystemKills::read();
         self.has_had_children |= processes > 1;
-        self.note(bytes, SystemKills::read());
+        self.was_hit |= has_lost_process && kills != self.kills[0];
+        self.note(bytes, kills);
     }
 
     /// Notes a look that has found no further kill, and has not measured.

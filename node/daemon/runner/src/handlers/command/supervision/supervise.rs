@@ -8,6 +8,7 @@ use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
 
 use super::checkpoint::CommandCheckpoints;
+use super::late_group::LateGroup;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
 use super::rerun_alarm::RerunAlarm;
@@ -74,6 +75,8 @@ pub(crate) async fn supervise(
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
     let own_kills = bounds.own_kills.clone();
+    let late_group_maker = bounds.late_group_maker.clone();
+    let mut late_group = LateGroup::default();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
@@ -114,6 +117,7 @@ pub(crate) async fn supervise(
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
+        never = late_group.begin(late_group_maker, &processes) => never,
     };
     ending.cancel();
     if let Some(volume) = &volume {
@@ -123,6 +127,7 @@ pub(crate) async fn supervise(
         Ok(why) => why,
         Err(error) => {
             process.kill_tree(marks).await;
+            late_group.end().await;
             return Err(wait_failed(error));
         }
     };
@@ -163,7 +168,9 @@ pub(crate) async fn supervise(
         pumps.finish().await.1
     };
 
-    let exit = process.wait().await.map_err(wait_failed)?;
+    let exit = process.wait().await;
+    let has_lost_process = late_group.end().await.or_else(|| own_kills.has_any());
+    let exit = exit.map_err(wait_failed)?;
     if let Some(volume) = &volume {
         volume.processes_ended(ctx).await?;
     }
@@ -175,7 +182,6 @@ pub(crate) async fn supervise(
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
 
-    let has_lost_process = own_kills.has_any();
     let was_hit = has_lost_process.unwrap_or(peak.kills.was_hit);
     Ok(CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after })
 }

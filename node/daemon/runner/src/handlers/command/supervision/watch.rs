@@ -17,13 +17,13 @@ use disk::{DiskCount, DiskWatch};
 use rc_node_base::units::show_limit;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
-use rc_node_sandbox::{MemoryKills, SandboxedProcess, TreeActivity, TreeUsage};
+use rc_node_sandbox::{MemoryKills, Sandbox, SandboxedProcess, TreeActivity, TreeUsage};
 
 use crate::handlers::command::diagnosis::memory::{KillWatch, SystemKills};
 use crate::handlers::command::system::thread_time;
 
 /// Delay of the first measurement: most programs have ended by then.
-const FIRST: Duration = Duration::from_millis(60);
+pub(super) const FIRST: Duration = Duration::from_millis(60);
 /// Time between two looks, and the shortest between two measurements.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The pause between two measurements doubles up to this.
@@ -64,6 +64,8 @@ pub(crate) struct UsageLimits {
     pub(crate) memory_kills: MemoryKills,
     /// Its processes that the kernel has killed for memory, with or without a limit.
     pub(crate) own_kills: MemoryKills,
+    /// Makes a [group](super::late_group) to count them, if the program has started without one.
+    pub(crate) late_group_maker: Option<Arc<Sandbox>>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
     /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
     pub(crate) ending: tokio_util::sync::CancellationToken,
@@ -112,7 +114,8 @@ pub(crate) async fn watch(ctx: &TaskContext, mut meter: UsageMeter, peak: &mut P
         if let Some(usage) = sample.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
-            peak.kills.measured(usage.processes.saturating_sub(meter.bounds.sandbox_processes), usage.memory_bytes);
+            let processes = usage.processes.saturating_sub(meter.bounds.sandbox_processes);
+            peak.kills.measured(processes, usage.memory_bytes, sample.has_lost_process);
             let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
             ctx.seen_usage(ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max });
         }
@@ -128,6 +131,8 @@ pub(crate) struct UsageSample {
     pub(crate) usage: Option<TreeUsage>,
     /// The cores that the program uses or waits for, in thousandths.
     pub(crate) cpu_demand_milli: u32,
+    /// See [`TreeActivity::has_lost_process`].
+    has_lost_process: bool,
     pub(crate) excess: Option<ExceededLimit>,
 }
 
@@ -248,6 +253,7 @@ impl UsageMeter {
         // On a crowded device, a program gets only a part of the core that it wants.
         let is_runnable = reading.activity.is_some_and(|activity| activity.is_runnable);
         let cpu_demand_milli = if is_runnable { used_milli.max(1_000) } else { used_milli };
-        UsageSample { usage, cpu_demand_milli, excess: memory.or(on_disk) }
+        let has_lost_process = reading.activity.is_some_and(|activity| activity.has_lost_process);
+        UsageSample { usage, cpu_demand_milli, has_lost_process, excess: memory.or(on_disk) }
     }
 }
