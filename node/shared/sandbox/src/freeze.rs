@@ -1,6 +1,7 @@
 //! Holds all processes of a task still, tells which files they have locked or open for writing, and asks them to end in
 //! a way that lets each of them finish. Does not know why.
 
+use super::member_search::MemberSearch;
 use super::tree::{self, members};
 use super::{SandboxTier, TaskCgroup, survivors};
 use rc_node_base::locks::locked;
@@ -141,16 +142,11 @@ impl TaskProcesses {
         if !(self.claim)() {
             return BTreeSet::new();
         }
-        let mut pids = self.unclaimed_pids();
-        pids.extend(reasons.terminated.iter().filter(|pid| is_alive(**pid)));
-        pids
-    }
-
-    fn unclaimed_pids(&self) -> BTreeSet<i32> {
         let mut pids = members(proc(), self.leader, self.tier);
         if self.tier == SandboxTier::Namespaces {
             pids.remove(&self.leader);
         }
+        pids.extend(reasons.terminated.iter().filter(|pid| is_alive(**pid)));
         pids
     }
 
@@ -158,7 +154,9 @@ impl TaskProcesses {
     /// program, so the task's process must not be dropped meanwhile.
     #[doc(hidden)]
     pub fn move_into(&self, group: &TaskCgroup) -> bool {
-        group.take_in(|| self.unclaimed_pids()).unwrap_or(false)
+        let search = MemberSearch::new(proc(), self.leader, self.tier);
+        let find = || search.members().into_iter().filter(|pid| !search.is_init(*pid)).collect();
+        group.take_in(find).unwrap_or(false)
     }
 
     fn signal_group(&self, signal: Signal) {

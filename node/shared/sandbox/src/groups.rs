@@ -22,6 +22,8 @@ use std::time::Duration;
 use super::GroupLimits;
 use place::{CgroupParent, CgroupVersion};
 
+/// Gives all programs together a lower CPU priority than the node, where the kernel schedules by session or by group.
+pub(crate) const COMMANDS_NICE: &str = "5";
 /// Period over which the kernel measures CPU time, microseconds.
 const PERIOD_MICROS: u64 = 100_000;
 /// Smallest share of a period that the kernel accepts, microseconds.

@@ -38,7 +38,7 @@ pub struct TreeActivity {
     /// One of their threads runs, or waits for a core or a disk.
     pub is_runnable: bool,
     /// SIGKILL has ended a large process since the last measurement. Only Linux 6.15 and newer tell.
-    pub has_lost_process: bool,
+    pub has_seen_kill: bool,
 }
 
 /// Usage of all processes of a task together.

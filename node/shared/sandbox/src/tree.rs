@@ -23,7 +23,7 @@ pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
     let mut sum = TreeUsage::default();
     let mut is_runnable = false;
     let mut large = locked(&search.large);
-    let has_lost_process = large.take_killed();
+    let has_seen_kill = large.take_killed();
     for pid in search.members().into_iter().take(PROCESSES_MAX) {
         let dir = search.dir_of(pid);
         if let Some(stat) = ProcessStat::read(&dir) {
@@ -36,7 +36,7 @@ pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
             is_runnable = is_runnable || stat.is_runnable || stat.threads > 1 && has_runnable_thread(&dir);
         }
     }
-    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable, has_lost_process })
+    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable, has_seen_kill })
 }
 
 fn has_runnable_thread(process: &Path) -> bool {

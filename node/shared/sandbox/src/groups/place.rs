@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use super::CgroupController;
+use super::{COMMANDS_NICE, CgroupController};
 use rc_node_base::system::processes::descendants;
 
 /// Most processes in the node's control group for it to count as the node's own. The node has only just started.
@@ -160,7 +160,8 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
     let dir = own.join(name(key));
     make(&dir).map_err(|error| failed("cannot create a group in", error))?;
     let mut place = CgroupParent { dir, version: CgroupVersion::Two, controllers: Vec::new() };
-    if own != mount || own.join("cgroup.type").exists() {
+    let is_root = own == mount && !own.join("cgroup.type").exists();
+    if !is_root {
         let pids = text(own.join("cgroup.procs"));
         if pids.split_whitespace().count() > OWN_PROCESSES_MAX || !only_own_processes(&pids) {
             return Err(format!("other processes use {}", own.display()));
@@ -186,6 +187,10 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
 
     if place.controllers.is_empty() {
         return Err(format!("cannot enable controllers in {}", own.display()));
+    }
+    if is_root {
+        // There the group competes with the owner's programs. The file is missing without the controller for CPU time.
+        let _ = fs::write(place.dir.join("cpu.weight.nice"), COMMANDS_NICE);
     }
     Ok(place)
 }

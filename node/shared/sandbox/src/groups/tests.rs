@@ -59,6 +59,14 @@ fn version_2_is_used_where_the_subtree_is_the_nodes_own() {
 }
 
 #[test]
+fn in_the_root_group_commands_keep_their_low_priority() {
+    let dir = fixture(&[("proc/self/cgroup", "0::/\n"), ("sys/cgroup.controllers", "cpu memory\n")]);
+    let _groups = groups(&dir);
+    let nice = dir.path().join(format!("sys/rc-node-{}-k/cpu.weight.nice", std::process::id()));
+    assert_eq!(fs::read_to_string(nice).unwrap(), "5");
+}
+
+#[test]
 fn version_2_is_not_used_in_shared_groups_or_without_controllers() {
     for (procs, controllers) in [("1\n", "cpu memory"), ("", "hugetlb"), ("", "")] {
         let dir = fixture(&[

@@ -25,8 +25,6 @@ use super::root::map_user;
 use super::view::SystemView;
 use super::wire::{LaunchMessage, LaunchStep, ProgramReport, SpawnerHello, SpawnerMessage, receive, send};
 
-/// Gives all programs together a lower CPU priority than the node, on kernels that schedule by session.
-const AUTOGROUP_NICE: &str = "5";
 /// Makes the kernel kill programs before the node when memory runs out.
 const OOM_SCORE_ADJ: &str = "500";
 
@@ -133,7 +131,7 @@ fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
     let prepared = (|| {
         // These three only improve priorities, and some systems refuse them.
         let _ = rustix::process::setsid();
-        let _ = std::fs::write("/proc/self/autogroup", AUTOGROUP_NICE);
+        let _ = std::fs::write("/proc/self/autogroup", crate::groups::COMMANDS_NICE);
         let _ = std::fs::write("/proc/self/oom_score_adj", OOM_SCORE_ADJ);
         if user.uid != 0 {
             drop_root(user)?;

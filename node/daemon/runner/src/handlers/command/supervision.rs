@@ -4,7 +4,7 @@
 pub(super) mod beside;
 #[cfg(unix)]
 pub(super) mod checkpoint;
-mod late_group;
+pub(super) mod late_group;
 pub(super) mod output;
 pub(super) mod output_spill;
 pub(super) mod replica;

@@ -1,7 +1,6 @@
 //! Starts the program of a command in its sandbox.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_handler::TaskContext;
@@ -22,6 +21,7 @@ use super::software;
 use crate::handlers::command::diagnosis::launch_error::{group_failed, not_started};
 use crate::handlers::command::inputs::data::TaskData;
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
+use crate::handlers::command::supervision::late_group::LateGroupPlan;
 use crate::handlers::command::supervision::replica;
 use crate::handlers::command::supervision::watch::UsageLimits;
 use crate::handlers::command::{AGENTS_DIR, CommandHandler, EnvironmentGuard, TerminalSession, system};
@@ -173,6 +173,7 @@ impl CommandHandler {
         let listeners = routes.listeners();
         let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
         let is_replica = replica::key_of(ctx).is_some();
+        let late_group = if group.is_none() && !is_replica { LateGroupPlan::new(&self.shelter) } else { None };
         let mounts = inputs.data_mounts.clone();
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
         let system =
@@ -240,7 +241,6 @@ impl CommandHandler {
         ctx.set_device_fault(None);
         drop(hold);
         let own_kills = group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default();
-        let needs_late_group = group.is_none() && !is_replica && self.shelter.can_count_kills();
         let bounds = UsageLimits {
             placeholders: inputs.placeholders.clone(),
             #[cfg(target_os = "linux")]
@@ -262,7 +262,7 @@ impl CommandHandler {
             stop_time: Duration::ZERO,
             memory_kills: if grouped { own_kills.clone() } else { MemoryKills::default() },
             own_kills,
-            late_group_maker: needs_late_group.then(|| Arc::clone(&self.shelter)),
+            late_group,
         };
         Ok(LaunchedCommand { process, bounds, group, sockets, routes })
     }

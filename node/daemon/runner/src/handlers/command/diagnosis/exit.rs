@@ -31,9 +31,9 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) scripts: &'a str,
     /// Whether the system has killed any process for memory meanwhile; `None` if it does not say.
     pub(crate) has_system_killed: Option<bool>,
-    /// Only the command's own processes were counted for that.
-    pub(crate) is_kill_own: bool,
-    /// It has lost a process, or its memory fell at the moment of a kill.
+    /// Whether it has killed one of the command; `None` if the command has no control group that says so.
+    pub(crate) has_lost_process: Option<bool>,
+    /// The command counts as hit by a kill, whatever it has printed.
     pub(crate) was_hit: bool,
     /// A second run may show whether such a kill has hit the command.
     pub(crate) may_test_kill: bool,
@@ -49,7 +49,8 @@ impl ExitFacts<'_> {
     /// Whether the command may have sent itself the signal that ended it. No system names the sender, and
     /// `timeout -s KILL` kills its whole process group.
     fn may_be_own_kill(&self) -> bool {
-        let is_unexplained = self.code == KILLED_CODE && self.has_system_killed == Some(false);
+        let has_none_killed = self.has_system_killed == Some(false) && self.has_lost_process != Some(true);
+        let is_unexplained = self.code == KILLED_CODE && has_none_killed;
         self.needs.has_own_timeout() || self.has_outside_effects && (is_unexplained || self.needs.sends_signals())
     }
 }
@@ -83,10 +84,15 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     // A shell goes on without a killed child, and may even succeed.
     let is_killed = code == KILLED_CODE;
     let is_large = facts.peak_bytes >= VICTIM_BYTES_MIN;
-    let is_victim = has_system_killed.map_or(is_killed, |has| has && (is_killed || mentions_kill(stderr)));
-    if facts.was_hit || is_large && is_victim {
+    let may_be_victim = facts.has_lost_process.or(has_system_killed);
+    let is_victim = may_be_victim.map_or(is_killed, |may| may && (is_killed || mentions_kill(stderr)));
+    if facts.was_hit && !is_large && !is_killed {
+        // Other programs have filled the memory, so the device is not too small.
+        return failure(Some(Kill), "the system killed a part of the command, because memory ran out".to_owned());
+    }
+    if is_large && (facts.was_hit || is_victim) {
         let megabytes = facts.peak_bytes / 1_000_000;
-        if code == 0 && facts.is_kill_own {
+        if code == 0 && facts.has_lost_process.is_some() {
             return no_memory(OutOfMemory, format!("the system killed a part of it at {megabytes} MB"));
         }
         if code == 0 {
@@ -151,34 +157,75 @@ mod tests {
     use super::*;
     use RerunCause::*;
 
-    /// The cause and whether the command fails, on Linux without a kill, after one, on a Mac and on Android.
-    fn causes(line: &str, code: i32, signal: Option<i32>, stderr: &str) -> [Option<(Option<RerunCause>, bool)>; 4] {
+    /// The cause and whether it fails, for a large command with a grant whose facts `adjust` has changed.
+    fn cause(line: &str, adjust: impl FnOnce(&mut ExitFacts<'_>)) -> Option<(Option<RerunCause>, bool)> {
         let argv = ["sh", "-c", line].map(String::from);
-        let software = SoftwareRequest::default();
+        let mut facts = ExitFacts {
+            argv: &argv,
+            software: &SoftwareRequest::default(),
+            software_remark: "",
+            code: 0,
+            signal: None,
+            stdout: "",
+            stderr: "",
+            scripts: "",
+            has_system_killed: Some(false),
+            has_lost_process: None,
+            was_hit: false,
+            may_test_kill: false,
+            peak_bytes: VICTIM_BYTES_MIN,
+            has_memory_limit: false,
+            is_android: false,
+            needs: &ShellNeeds::of(&argv),
+            has_outside_effects: true,
+        };
+        adjust(&mut facts);
+        diagnose(facts).map(|found| (found.cause, !found.is_doubt))
+    }
+
+    /// The same on Linux without a kill, after one, on a Mac and on Android.
+    fn causes(
+        line: &str,
+        code: i32,
+        signal: Option<i32>,
+        stderr: &'static str,
+    ) -> [Option<(Option<RerunCause>, bool)>; 4] {
         [(Some(false), false), (Some(true), false), (None, false), (None, true)].map(
             |(has_system_killed, is_android)| {
-                let facts = ExitFacts {
-                    argv: &argv,
-                    software: &software,
-                    software_remark: "",
-                    code,
-                    signal,
-                    stdout: "",
-                    stderr,
-                    scripts: "",
-                    has_system_killed,
-                    is_kill_own: false,
-                    was_hit: false,
-                    may_test_kill: false,
-                    peak_bytes: VICTIM_BYTES_MIN,
-                    has_memory_limit: false,
-                    is_android,
-                    needs: &ShellNeeds::of(&argv),
-                    has_outside_effects: true,
-                };
-                diagnose(facts).map(|found| (found.cause, !found.is_doubt))
+                cause(line, |facts| {
+                    *facts = ExitFacts { code, signal, stderr, has_system_killed, is_android, ..*facts }
+                })
             },
         )
+    }
+
+    #[test]
+    fn the_count_of_the_commands_group_decides() {
+        const LARGE: u64 = VICTIM_BYTES_MIN;
+        for (code, peak_bytes, has_lost, has_others_killed, expected) in [
+            (0, LARGE, false, true, None),
+            (0, LARGE, true, false, Some(OutOfMemory)),
+            (1, LARGE, true, false, Some(OutOfMemory)),
+            (0, LARGE - 1, true, false, Some(Kill)),
+            (137, LARGE - 1, true, false, Some(Kill)),
+            // The first process of the sandbox is outside of the group.
+            (137, LARGE, false, true, Some(Kill)),
+            (137, LARGE, false, false, Some(SuspectedKill)),
+        ] {
+            let found = cause("a | b", |facts| {
+                *facts = ExitFacts {
+                    code,
+                    signal: (code == KILLED_CODE).then_some(9),
+                    stderr: "Killed\n",
+                    has_system_killed: Some(has_others_killed),
+                    has_lost_process: Some(has_lost),
+                    was_hit: has_lost,
+                    peak_bytes,
+                    ..*facts
+                };
+            });
+            assert_eq!(found, expected.map(|cause| (Some(cause), true)), "{code} {peak_bytes} {has_lost}");
+        }
     }
 
     #[test]

@@ -92,10 +92,10 @@ impl Default for KillWatch {
 
 impl KillWatch {
     /// Notes the processes and the memory that the command has now.
-    pub(crate) fn measured(&mut self, processes: u32, bytes: u64, has_lost_process: bool) {
+    pub(crate) fn measured(&mut self, processes: u32, bytes: u64, has_seen_kill: bool) {
         let kills = SystemKills::read();
         self.has_had_children |= processes > 1;
-        self.was_hit |= has_lost_process && kills != self.kills[0];
+        self.was_hit |= has_seen_kill && kills != self.kills[0];
         self.note(bytes, kills);
     }
 

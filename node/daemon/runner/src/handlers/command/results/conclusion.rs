@@ -149,10 +149,8 @@ impl CommandHandler {
             stdout,
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
-            has_system_killed: ended
-                .has_lost_process
-                .or_else(|| kills_before.has_grown(code != 0 || !stderr.is_empty())),
-            is_kill_own: ended.has_lost_process.is_some(),
+            has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
+            has_lost_process: ended.has_lost_process,
             was_hit: ended.was_hit,
             may_test_kill: ctx.settings().reruns.is_alone && self.may_repeat_after_kill(ctx),
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),

@@ -128,7 +128,8 @@ impl CommandCheckpoints {
     }
 
     /// Handles the end of the command's processes, and returns whether to start it again.
-    pub(crate) async fn starts_again(&mut self, ended: &mut CommandEnd, has_lost_process: bool) -> bool {
+    pub(crate) async fn starts_again(&mut self, ended: &mut CommandEnd, is_over_limit: bool) -> bool {
+        let has_lost_process = is_over_limit || ended.has_lost_process == Some(true);
         self.is_whole &= !has_lost_process;
         if !matches!(ended.why, CommandEndCause::Exited) || has_lost_process {
             return false;

@@ -9,6 +9,20 @@ use tokio::task::JoinHandle;
 use super::watch::FIRST;
 use crate::handlers::command::diagnosis::memory::SystemKills;
 
+/// The means for a move.
+#[derive(Clone, Debug)]
+pub(crate) struct LateGroupPlan {
+    sandbox: Arc<Sandbox>,
+    kills_before: SystemKills,
+}
+
+impl LateGroupPlan {
+    /// Call it before the command starts. `None` if the sandbox cannot make such a group.
+    pub(crate) fn new(sandbox: &Arc<Sandbox>) -> Option<Self> {
+        sandbox.can_count_kills().then(|| Self { sandbox: Arc::clone(sandbox), kills_before: SystemKills::now() })
+    }
+}
+
 /// The move of one command.
 #[derive(Default)]
 pub(super) struct LateGroup(Option<JoinHandle<Option<MovedCommand>>>);
@@ -20,16 +34,15 @@ struct MovedCommand {
 }
 
 impl LateGroup {
-    /// Waits a moment and begins the move, if there is a `sandbox` to make the group. Never returns.
-    pub(super) async fn begin<T>(&mut self, sandbox: Option<Arc<Sandbox>>, processes: &TaskProcesses) -> T {
-        if let Some(sandbox) = sandbox {
-            let kills = SystemKills::now();
+    /// Waits a moment and begins the move, if there is a `plan`. Never returns.
+    pub(super) async fn begin<T>(&mut self, plan: Option<LateGroupPlan>, processes: &TaskProcesses) -> T {
+        if let Some(LateGroupPlan { sandbox, kills_before }) = plan {
             tokio::time::sleep(FIRST).await;
 
             let processes = processes.clone();
             self.0 = Some(tokio::task::spawn_blocking(move || {
                 let group = sandbox.counting_group(GroupLimits::default()).ok()??;
-                let counts_all = processes.move_into(&group) && kills.has_grown(true) == Some(false);
+                let counts_all = processes.move_into(&group) && kills_before.has_grown(true) == Some(false);
                 Some(MovedCommand { group, counts_all })
             }));
         }

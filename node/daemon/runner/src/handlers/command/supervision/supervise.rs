@@ -75,7 +75,7 @@ pub(crate) async fn supervise(
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
     let own_kills = bounds.own_kills.clone();
-    let late_group_maker = bounds.late_group_maker.clone();
+    let late_group_plan = bounds.late_group.clone();
     let mut late_group = LateGroup::default();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
@@ -117,7 +117,7 @@ pub(crate) async fn supervise(
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
-        never = late_group.begin(late_group_maker, &processes) => never,
+        never = late_group.begin(late_group_plan, &processes) => never,
     };
     ending.cancel();
     if let Some(volume) = &volume {

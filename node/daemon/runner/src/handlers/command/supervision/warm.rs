@@ -193,7 +193,7 @@ impl CommandHandler {
             Ok(CallOutcome { end, ended, reported }) => (Some(end), Ok(ended), reported),
             Err(error) => (None, Err(error), None),
         };
-        let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.memory_kills.count() == 0;
+        let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.own_kills.count() == 0;
         // The real answer may still come, and must not reach the next task.
         let is_json = || serde_json::from_slice::<IgnoredAny>(&ctx.captured().0.bytes).is_ok();
 

@@ -17,7 +17,7 @@ use disk::{DiskCount, DiskWatch};
 use rc_node_base::units::show_limit;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
-use rc_node_sandbox::{MemoryKills, Sandbox, SandboxedProcess, TreeActivity, TreeUsage};
+use rc_node_sandbox::{MemoryKills, SandboxedProcess, TreeActivity, TreeUsage};
 
 use crate::handlers::command::diagnosis::memory::{KillWatch, SystemKills};
 use crate::handlers::command::system::thread_time;
@@ -64,8 +64,8 @@ pub(crate) struct UsageLimits {
     pub(crate) memory_kills: MemoryKills,
     /// Its processes that the kernel has killed for memory, with or without a limit.
     pub(crate) own_kills: MemoryKills,
-    /// Makes a [group](super::late_group) to count them, if the program has started without one.
-    pub(crate) late_group_maker: Option<Arc<Sandbox>>,
+    /// Counts them if the program has started without a group.
+    pub(crate) late_group: Option<super::late_group::LateGroupPlan>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
     /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
     pub(crate) ending: tokio_util::sync::CancellationToken,
@@ -115,7 +115,7 @@ pub(crate) async fn watch(ctx: &TaskContext, mut meter: UsageMeter, peak: &mut P
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
             let processes = usage.processes.saturating_sub(meter.bounds.sandbox_processes);
-            peak.kills.measured(processes, usage.memory_bytes, sample.has_lost_process);
+            peak.kills.measured(processes, usage.memory_bytes, sample.has_seen_kill);
             let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
             ctx.seen_usage(ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max });
         }
@@ -131,8 +131,8 @@ pub(crate) struct UsageSample {
     pub(crate) usage: Option<TreeUsage>,
     /// The cores that the program uses or waits for, in thousandths.
     pub(crate) cpu_demand_milli: u32,
-    /// See [`TreeActivity::has_lost_process`].
-    has_lost_process: bool,
+    /// See [`TreeActivity::has_seen_kill`].
+    has_seen_kill: bool,
     pub(crate) excess: Option<ExceededLimit>,
 }
 
@@ -253,7 +253,7 @@ impl UsageMeter {
         // On a crowded device, a program gets only a part of the core that it wants.
         let is_runnable = reading.activity.is_some_and(|activity| activity.is_runnable);
         let cpu_demand_milli = if is_runnable { used_milli.max(1_000) } else { used_milli };
-        let has_lost_process = reading.activity.is_some_and(|activity| activity.has_lost_process);
-        UsageSample { usage, cpu_demand_milli, has_lost_process, excess: memory.or(on_disk) }
+        let has_seen_kill = reading.activity.is_some_and(|activity| activity.has_seen_kill);
+        UsageSample { usage, cpu_demand_milli, has_seen_kill, excess: memory.or(on_disk) }
     }
 }
