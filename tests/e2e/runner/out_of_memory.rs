@@ -46,7 +46,10 @@ impl SmallGroup {
 
     /// The words before a command line that start it in the group.
     fn prefix(&self) -> Vec<String> {
-        let procs = self.0.join("cgroup.procs").display().to_string();
+        // With version 2, a node that makes groups has moved into one of them, and no process can join their parent.
+        let mut inner = fs::read_dir(&self.0).expect("it exists").flatten().map(|entry| entry.path());
+        let group = inner.find(|path| path.to_string_lossy().ends_with("-self")).unwrap_or_else(|| self.0.clone());
+        let procs = group.join("cgroup.procs").display().to_string();
         ["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, &procs].map(String::from).into()
     }
 
@@ -93,7 +96,10 @@ impl SmallDevice {
             ["--allow=command,network_access,read_files", "--max-concurrent-tasks=2", "--allowed-path", readable];
         let mut node = device(&dir, "attic", &flags);
         node.prefix = prefix(&group);
-        node.start();
+        node.spawn();
+        // A node makes no groups if it shares its own with other processes.
+        node.prefix.clear();
+        node.ready();
         Self { node, group, signals, _dir: dir }
     }
 
@@ -162,6 +168,9 @@ fn a_pipeline_that_silently_loses_a_program_fails() {
             assert_lacked_memory(&small.run(flags, script), &[]);
         }
     }
+
+    let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
+    assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &[]);
 }
 
 #[test]
