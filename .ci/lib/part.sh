@@ -60,15 +60,21 @@ ignored_names() {
 # Turns the names on standard input into a filter of nextest.
 as_filter() { printf 'test(/(^|::)(%s)$/)' "$(paste -sd '|')"; }
 
+# changed_tests REASON: such tests in the files that have changed.
+changed_tests() {
+    local files
+    mapfile -t files < <(.ci/changed '*.rs')
+    ignored_names "$1" "${files[@]}"
+}
+
 # chosen_tests REASON N: at full depth, all such tests. Otherwise those in changed files, and one in N of the others, which
 # depends only on their names.
 chosen_tests() {
-    local name files
+    local name
     ignored_names "$1" '*.rs' | while read -r name; do
         if $is_full || (($(cksum <<<"$name" | cut -d ' ' -f 1) % $2 == 0)); then echo "$name"; fi
     done
-    mapfile -t files < <(.ci/changed '*.rs')
-    ignored_names "$1" "${files[@]}"
+    changed_tests "$1"
 }
 idle='needs .*an idle machine'
 

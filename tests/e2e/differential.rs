@@ -112,7 +112,7 @@ fn so_does_map_on_a_phone() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "needs root; slow"]
 fn so_does_map_with_the_software_of_the_shell() {
     let trio = Trio::start_with(&["--allow", "command"], |node| node.prefix = rc_rig::fuse::with_open_device());
     compare_on(&trio, 12, cases(3, true), |node, case, here| {

@@ -48,7 +48,7 @@ fn waits_for(device: &Device, id: &str, words: &str) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
+#[ignore = "needs root, the tools of a LAN, micromamba and uv; slow"]
 fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
     rc_rig::needs!(PackageManagers);
     let mut lan = Lan::new(4, Family::Both);

@@ -139,7 +139,7 @@ impl Drop for DatabaseLan {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
+#[ignore = "needs root, the tools of a LAN, redis-server and postgresql; slow"]
 fn without_failover_every_acknowledged_insert_is_in_the_volume() {
     let mut all = DatabaseLan::start("");
     all.insert_from(0);
@@ -182,7 +182,7 @@ fn without_failover_every_acknowledged_insert_is_in_the_volume() {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
+#[ignore = "needs root, the tools of a LAN, redis-server and postgresql; slow"]
 fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none_returns() {
     let mut all = DatabaseLan::start("--failover 5s");
     // An earlier snapshot may show a database that has no table yet.

@@ -96,7 +96,7 @@ fn exec() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "needs root; slow"]
 fn the_clients_with_the_software_of_the_shell() {
     for line in [
         "rc-node exec --with local FLAGS --out '**' -- sh -e job.sh",

@@ -212,7 +212,7 @@ fn blocks_are_those_of_gnu_parallel() {
 }
 
 #[test]
-#[ignore = "needs GNU parallel"]
+#[ignore = "needs GNU parallel; slow"]
 fn groups_are_those_of_gnu_parallel() {
     require_parallel();
     let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
@@ -248,7 +248,7 @@ fn groups_are_those_of_gnu_parallel() {
 }
 
 #[test]
-#[ignore = "needs GNU parallel"]
+#[ignore = "needs GNU parallel; slow"]
 fn map_does_what_gnu_parallel_does_or_says_so() {
     require_parallel();
     let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));

@@ -320,7 +320,7 @@ fn a_hidden_program_of_the_shell_is_named() {
 }
 
 #[test]
-#[ignore = "needs Python and sandbox level 1"]
+#[ignore = "needs Python and sandbox level 1; slow"]
 fn python_ends_each_case_as_exec_does() {
     rc_rig::needs!(Python);
     let logs = [NEW_LOG, EMPTY_LOG, EXISTING_LOG, IGNORED_LOG, GROWING_LOG];

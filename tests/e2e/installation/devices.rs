@@ -29,7 +29,7 @@ fn type_on(phone: &Device, line: &str) {
 }
 
 #[test]
-#[ignore = "needs sandbox level 2, Python, user namespaces and mksh"]
+#[ignore = "needs sandbox level 2, Python, user namespaces and mksh; slow"]
 fn commands_that_fail_only_on_a_phone_are_tried_elsewhere() {
     let trio = trio_with_phone(&["--allow", "command,network_access", "--max-concurrent-tasks", "2"], |_| ());
     rc_rig::needs!(SandboxLevel(2, trio.nodes[0].sandbox_level()));
@@ -91,7 +91,7 @@ fn a_phone_passes_the_self_test_and_runs_scripts_as_its_shell_does() {
 }
 
 #[test]
-#[ignore = "needs Python, micromamba, uv, user namespaces and mksh"]
+#[ignore = "needs Python, micromamba, uv, user namespaces and mksh; slow"]
 fn a_phone_offers_its_installed_packages_with_their_versions() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();

@@ -178,7 +178,7 @@ fn programs_give_the_same_output_as_outside() {
 }
 
 #[test]
-#[ignore = "needs Python, the programs that it runs and sandbox level 2"]
+#[ignore = "needs Python, the programs that it runs and sandbox level 2; slow"]
 fn servers_do_so_too_but_need_the_network_at_level_1() {
     compare(WITH_A_LOOPBACK, Some("--allow-network"));
 }

@@ -194,7 +194,7 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
 }
 
 #[test]
-#[ignore = "needs sandbox level 2"]
+#[ignore = "needs sandbox level 2; slow"]
 fn a_command_that_does_without_a_missing_program_succeeds() {
     let (trio, programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);
@@ -435,7 +435,7 @@ fn no_placeholder_repeats_output_that_the_user_has() {
 const PYTHON_RUN: &str = "python3 -Bc 'import rc_node, sys; rc_node.Client().run(sys.argv[1:], capture_output=False)'";
 
 #[test]
-#[ignore = "needs sandbox level 2, Python and make"]
+#[ignore = "needs sandbox level 2, Python and make; slow"]
 fn the_first_output_hides_no_missing_program() {
     let (trio, _programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);
@@ -473,7 +473,7 @@ fn a_command_with_output_does_not_start_again_for_a_program_that_no_device_has()
 }
 
 #[test]
-#[ignore = "needs sandbox level 2"]
+#[ignore = "needs sandbox level 2; slow"]
 fn attach_prints_the_output_of_a_command_once() {
     let (trio, _programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);

@@ -27,7 +27,7 @@ fn shell(dir: &Path, script: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs curl"]
+#[ignore = "needs curl; slow"]
 fn its_files_are_read_on_any_device_until_they_are_removed() {
     rc_rig::needs!(Program("curl"));
     let (mut trio, dir) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));

@@ -284,7 +284,7 @@ fn a_failed_command_names_the_files_that_in_has_left_out() {
 }
 
 #[test]
-#[ignore = "needs micromamba and uv"]
+#[ignore = "needs micromamba and uv; slow"]
 fn a_program_brings_the_package_that_owns_it() {
     rc_rig::needs!(PackageManagers);
     let channel = TestChannel::start();

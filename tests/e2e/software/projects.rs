@@ -23,7 +23,7 @@ fn check(part: &str) {
 }
 
 #[test]
-#[ignore = "needs Python, micromamba and uv"]
+#[ignore = "needs Python, micromamba and uv; slow"]
 fn a_project_gets_the_packages_of_uv_run() {
     rc_rig::needs!(PackageManagers, Python);
     check("Projects");
@@ -37,7 +37,7 @@ fn dependencies_may_constrain_a_project_with_a_dynamic_version() {
 }
 
 #[test]
-#[ignore = "needs Python, micromamba and uv"]
+#[ignore = "needs Python, micromamba and uv; slow"]
 fn no_other_version_is_installed_without_a_word() {
     rc_rig::needs!(PackageManagers, Python);
     check("Versions");

@@ -75,13 +75,13 @@ fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn an_idle_slot_takes_over_from_a_throttled_device() {
     all_clients_take_over(&pair([&format!("{HOLD}; sleep 1"), "sleep 3600"]), || {});
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn an_idle_slot_takes_over_results_that_do_not_get_home() {
     let lan = pair([&format!("{HOLD}; sleep 1"), "head -c 30M /dev/urandom > $1.out; exit"]);
     let limit_uploads = |rate: &str| {
@@ -103,7 +103,7 @@ fn an_idle_slot_takes_over_results_that_do_not_get_home() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_command_with_a_grant_says_what_it_waits_for_and_the_advice_works() {
     let mut lan = pair(["sleep 0.5", "sleep 3600"]);
     let batch = format!("{BATCH} --allow-network -- work {{}}");

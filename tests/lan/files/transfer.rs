@@ -109,7 +109,7 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
     let mut lan = Lan::new(3, Family::Both);
     start(&mut lan, 1);

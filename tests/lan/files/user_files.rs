@@ -148,7 +148,7 @@ fn a_job_stops_at_a_full_or_missing_disk() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
     rc_rig::needs!(Python);
     let lan = Lan::cluster(3, &["--allow", "command", "--max-concurrent-tasks", "1"]);

@@ -16,7 +16,7 @@ fn compare(laptop: &Host, folder: &str, setup: &str, line: &str) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, and common programs"]
+#[ignore = "needs root, the tools of a LAN, and common programs; slow"]
 fn a_worker_without_the_programs_gives_the_result_of_the_shell() {
     rc_rig::needs!(Python, Program("gcc"), Program("git"), Program("convert"), Program("ffmpeg"));
     let lan = household(2);

@@ -54,7 +54,7 @@ fn wait_until_stored(lan: &Lan, host: usize, text: &str) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
     let lan = Lan::cluster(3, &FLAGS);
     for (name, line) in [("short", "true"), ("long", "sleep 300")] {
@@ -83,7 +83,7 @@ fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
     let lan = Lan::cluster(3, &FLAGS);
     lan.hosts[LAPTOP].hide("sleep");
@@ -110,7 +110,7 @@ fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
     rc_rig::needs!(Python);
     let lan = Lan::cluster(3, &FLAGS);
@@ -213,7 +213,7 @@ fn a_change_on_the_laptop_changes_only_what_it_names() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn removed_entries_stay_removed_after_their_records_are_forgotten() {
     let mut lan = Lan::cluster(3, &[&FLAGS[..], &["--keep-tasks", "1"]].concat());
     lan.hosts[LAPTOP].write("flow.json", r#"{"tasks":{"a":{"task_type":"echo"}}}"#);

@@ -78,7 +78,7 @@ fn a_transfer_moves_to_a_new_cable_and_back_when_that_is_pulled() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn a_connection_to_a_service_survives_the_move_to_a_direct_cable() {
     let home = Home::new();
     let (segment, cable) = (Segment::open(), Segment::without_multicast());

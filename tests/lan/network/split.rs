@@ -30,7 +30,7 @@ fn settlements(lan: &Lan, host: usize, id: &str) -> (usize, usize) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN"]
+#[ignore = "needs root and the tools of a LAN; slow"]
 fn five_devices_split_three_to_two_agree_when_they_meet_again() {
     let lan = Lan::cluster(5, &[]);
     let mut ids: Vec<String> = Vec::new();

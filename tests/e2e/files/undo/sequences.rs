@@ -64,7 +64,7 @@ fn check(rows: &str) -> usize {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "needs root; slow"]
 fn every_original_is_found_unless_its_loss_was_reported() {
     rc_rig::needs!(Root);
     let mut evicted = 0;

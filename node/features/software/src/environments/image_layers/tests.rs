@@ -64,7 +64,7 @@ fn images(entries: &str, count: usize) -> impl Iterator<Item = (Vec<String>, Vec
 }
 
 #[test]
-#[ignore = "needs umoci"]
+#[ignore = "needs umoci; slow"]
 fn generated_layers_give_the_files_that_umoci_gives() {
     rc_rig::needs!(Program("umoci"));
     let entries = "a/ a/b/ ./a/f a/b/f a/b/g /c/ c/f f f/ ../g l>a l>/c l>../../a/b l/ l/f l/g a/m>../c a/m/g c>a/b h=f
