@@ -212,3 +212,19 @@ fn beside_another_command_the_first_silent_kill_reserves_more_memory() {
     let task = small.node.result(&hungry, PATIENCE);
     assert_eq!(causes(&task).first(), Some(&"out_of_memory"), "{task}");
 }
+
+#[test]
+#[ignore = "needs control groups"]
+fn no_group_outlasts_its_command() {
+    let small = SmallDevice::start(SmallGroup::prefix);
+    for _ in 0..5 {
+        assert_eq!(small.node.say(&["exec", "--allow-network", "--", "no-such-program"]).code, 127);
+    }
+    let lasting = small.run(&[], "sleep 600 & until grep -q /task- /proc/self/cgroup; do sleep 0.05; done");
+    assert_eq!(lasting["status"], "completed", "{lasting}");
+
+    until("the groups are gone", PATIENCE, || {
+        let found = Command::new("find").arg(&small.group.0).args(["-name", "task-*"]).output().expect("it starts");
+        if found.stdout.is_empty() { Ok(()) } else { Err(format!("{found:?}")) }
+    });
+}

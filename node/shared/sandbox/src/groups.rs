@@ -31,6 +31,8 @@ const QUOTA_MICROS_MIN: u64 = 1_000;
 /// Attempts to remove a group, because dead processes leave it with a short delay.
 const REMOVE_TRIES: u32 = 20;
 const REMOVE_PAUSE: Duration = Duration::from_millis(10);
+/// Further attempts in the background, with pauses that double: 40 s in all.
+const LATE_REMOVE_TRIES: u32 = 12;
 /// Searches for processes that are still outside of a group.
 const MOVE_ROUNDS_MAX: u32 = 20;
 
@@ -191,7 +193,7 @@ impl MemoryKills {
     }
 }
 
-/// The group of one task. Dropping it removes the group if it is empty.
+/// The group of one task. Dropping it removes the group once its last processes have left.
 #[derive(Debug)]
 pub struct TaskCgroup {
     parts: Vec<CgroupDir>,
@@ -275,29 +277,40 @@ impl TaskCgroup {
         self.parts.iter().all(occupied)
     }
 
-    /// Removes the group, after a short wait for the last processes to leave. The next start removes what remains.
+    /// Removes the group, after a short wait for the last processes to leave.
     pub async fn remove(mut self) {
         for _ in 0..REMOVE_TRIES {
-            self.try_remove();
-            if self.parts.is_empty() {
+            if remove_empty(&mut self.parts) {
                 return;
             }
             tokio::time::sleep(REMOVE_PAUSE).await;
         }
-        tracing::warn!(group = ?self.parts.first().map(|part| &part.dir), "cannot remove a control group; the next start of the node will");
-    }
-
-    fn try_remove(&mut self) {
-        let stays = |part: &mut CgroupDir| match fs::remove_dir(&part.dir) {
-            Ok(()) => false,
-            Err(error) => error.kind() != io::ErrorKind::NotFound,
-        };
-        self.parts.retain_mut(stays);
     }
 }
 
 impl Drop for TaskCgroup {
     fn drop(&mut self) {
-        self.try_remove();
+        let mut parts = std::mem::take(&mut self.parts);
+        if remove_empty(&mut parts) {
+            return;
+        }
+
+        let retry = move || {
+            for doublings in 0..LATE_REMOVE_TRIES {
+                std::thread::sleep(REMOVE_PAUSE * (1 << doublings));
+                if remove_empty(&mut parts) {
+                    return;
+                }
+            }
+            tracing::warn!(group = ?parts[0].dir, "cannot remove a control group; the next start of the node will");
+        };
+        // Without a thread, the next start removes it, too.
+        let _ = std::thread::Builder::new().name("remove-group".to_owned()).spawn(retry);
     }
+}
+
+/// Removes the directories without processes, and returns whether none is left.
+fn remove_empty(parts: &mut Vec<CgroupDir>) -> bool {
+    parts.retain(|part| fs::remove_dir(&part.dir).is_err_and(|error| error.kind() != io::ErrorKind::NotFound));
+    parts.is_empty()
 }
