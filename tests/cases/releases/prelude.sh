@@ -120,3 +120,26 @@ with_warm_pool() {
     /usr/bin/python3 main.py
     rm main.py
 }
+
+# with_little_memory LINE: runs a line beside its own node, in a control group with 300 MB and no swap. Needs root.
+with_little_memory() {
+    local own group code
+    own=$(sed -n 's/^[0-9]*:memory://p' /proc/self/cgroup)
+    group=$(mktemp -d -p "/sys/fs/cgroup${own:+/memory$own}")
+    if [ -n "$own" ]; then
+        echo 300000000 >"$group/memory.limit_in_bytes" && echo 0 >"$group/memory.swappiness"
+    else
+        echo 300000000 >"$group/memory.max" && echo 0 >"$group/memory.swap.max"
+    fi || return
+
+    export -f own_node api
+    # shellcheck disable=SC2016
+    bash -c 'echo $$ >"$0/cgroup.procs" && own_node && eval "$1"' "$group" "$1"
+    code=$?
+    # Killed processes take a moment to leave.
+    for _ in {1..50}; do
+        find "$group" -type d -delete 2>/dev/null && break
+        sleep 0.1
+    done
+    return $code
+}
