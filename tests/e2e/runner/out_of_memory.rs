@@ -3,7 +3,7 @@
 use crate::trio::{PATIENCE, device};
 use rc_rig::device::Device;
 use rc_rig::wait::until;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -171,6 +171,11 @@ fn a_pipeline_that_silently_loses_a_program_fails() {
 
     let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
     assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &[]);
+
+    let argv = ["bash", "-c", &format!("while read line; do {HUNGRY}; done")];
+    let warm = json!({"argv": argv, "stdin": "go\n", "env": {"RCNODE_WARM": "1m"}});
+    let id = small.node.submit(&["command", "--payload", &warm.to_string()]);
+    assert_lacked_memory(&small.node.result(&id, PATIENCE), &[]);
 }
 
 #[test]

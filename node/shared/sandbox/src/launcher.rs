@@ -62,8 +62,8 @@ struct GroupSupport {
 impl GroupSupport {
     /// The limits that work here. `None` if those on CPU time and memory are not among them.
     fn enforced(self, limits: GroupLimits) -> Option<GroupLimits> {
-        let cpu_percent = limits.cpu_percent.filter(|_| self.cpu);
-        let memory_bytes = limits.memory_bytes.filter(|_| self.memory);
+        let cpu_percent = if self.cpu { limits.cpu_percent } else { None };
+        let memory_bytes = if self.memory { limits.memory_bytes } else { None };
         (cpu_percent.is_some() || memory_bytes.is_some()).then_some(GroupLimits { cpu_percent, memory_bytes, ..limits })
     }
 }

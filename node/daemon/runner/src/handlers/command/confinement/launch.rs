@@ -114,7 +114,7 @@ impl CommandHandler {
             hold.write.push(volume.granted());
             volume.pause_snapshots(ctx).await;
         }
-        let group = self.group(ctx)?;
+        let group = self.group(ctx, inputs.is_reused)?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }

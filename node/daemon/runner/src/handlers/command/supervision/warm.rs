@@ -174,6 +174,11 @@ impl CommandHandler {
             let idle = pool.take(task.key).await;
             let was_idle = idle.is_some();
             let mut process = match idle {
+                // This task is not the cause of a kill while the process was idle.
+                Some(process) if process.own_kills.count() > 0 => {
+                    process.end().await;
+                    continue;
+                }
                 Some(process) => process,
                 None => self.start_warm(ctx, &task, &payload, umask).await?,
             };

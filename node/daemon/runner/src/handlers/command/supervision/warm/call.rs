@@ -110,7 +110,8 @@ pub(super) async fn call(
         end = CallEnd::Unread;
     }
     let has_lost_process = warm.own_kills.has_any();
-    let ended = CommandEnd { exit, why, whole, was_hit: false, has_lost_process, killed_after: None };
+    let was_hit = has_lost_process == Some(true);
+    let ended = CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after: None };
     Ok(CallOutcome { end, ended, reported: None })
 }
 
@@ -178,7 +179,8 @@ pub(super) async fn converse(
     // The reason for a stop counts more than an error with which the handler has answered it.
     let reported = if was_stopped && end != CallEnd::NotOneLine { None } else { apply(ctx, said) };
     let has_lost_process = warm.own_kills.has_any();
-    let ended = CommandEnd { exit, why, whole, was_hit: false, has_lost_process, killed_after: None };
+    let was_hit = has_lost_process == Some(true);
+    let ended = CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after: None };
     Ok(CallOutcome { end, ended, reported })
 }
 
