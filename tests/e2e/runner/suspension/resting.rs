@@ -33,7 +33,8 @@ fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
             assert!(said.out.contains("suspended: battery 42 °C"), "{said:?}");
         }
         assert!(place.ok("rc-node show films").contains(&format!("suspended on attic: {HOT}")));
-        assert!(place.ok("rc-node jobs").contains("1 suspended"));
+        let jobs = place.ok("rc-node jobs");
+        assert!(jobs.contains("1 suspended"), "{jobs}");
         until("the job says so", PATIENCE, || {
             let said = fs::read_to_string(place.here.join("err")).unwrap_or_default();
             if said.contains(&format!("suspended on attic: {HOT}")) { Ok(()) } else { Err(said) }

@@ -71,10 +71,16 @@ async fn overview(session: &mut NodeSession) -> Result<JobOverview, CliError> {
 /// The counts of a job, with its suspended tasks apart from the running ones.
 fn with_suspended(job: &JobView) -> BTreeMap<String, usize> {
     let mut counts = job.by_status.clone();
-    if job.suspended > 0
-        && let Some(running) = counts.get_mut(Status::Running.word())
-    {
-        *running = running.saturating_sub(job.suspended);
+    // A `map` that has not yet reported a start counts that command as waiting.
+    let mut left = job.suspended;
+    for word in [Status::Running.word(), rc_node_model::api::WAITING] {
+        let Some(count) = counts.get_mut(word) else { continue };
+        let taken = left.min(*count);
+        *count -= taken;
+        left -= taken;
+    }
+
+    if left < job.suspended {
         counts.insert("suspended".to_owned(), job.suspended);
         counts.retain(|_, count| *count > 0);
     }
