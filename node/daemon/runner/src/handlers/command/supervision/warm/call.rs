@@ -341,6 +341,7 @@ async fn watch(
             return (CallEnd::Ended, CommandEndCause::OverLimit(limit));
         }
         ctx.seen_usage(meter.unreported());
+        ctx.add_usage(ResourceUsage { cpu_micros: None, ..meter.unreported() });
         ctx.settings().cpu_demand.report(sample.cpu_demand_milli);
 
         let is_still = meter.usage.cpu_micros == cpu_micros && !answered.is_cancelled();
