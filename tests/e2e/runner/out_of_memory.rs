@@ -14,15 +14,24 @@ use tempfile::TempDir;
 
 const GROUP_BYTES: &str = "300000000";
 
-/// Holds 40 MB in a child of the shell until the directory `$0` has a file that is named after the task.
-const WAITS: &str = r#"waits() { sleep 0.5; echo waits >&2; until [ -e "$0/$RC_TASK_ID" ]; do sleep 0.02; done; }
-    (head -c 40000000 /dev/zero; waits) | tail -c 40000000 | wc -c"#;
+/// Holds 40 MB in a child of the shell until the directory `$0` has a file that is named after the task. Starts and
+/// ends small processes all the time.
+const WAITS: &str = r#"waits() { sleep 0.5; echo waits >&2; until [ -e "$0/$RC_TASK_ID" ]; do sleep 0.02; done; sleep $1; }
+    holds() { (head -c 40000000 /dev/zero; waits $1) | tail -c 40000000 | wc -c; }"#;
+/// The same without the end of any process. It frees its memory when it goes on.
+const WAITS_STILL: &str = r#"exec 3< <(sleep 600); printf -v held %40000000s; echo ${#held}; read -u 3 -t 1; echo waits >&2
+    until [ -e "$0/$RC_TASK_ID" ]; do read -u 3 -t 0.02; done; unset held; read -u 3 -t 2; echo Killed >&2"#;
 const BOASTS: &str = "echo Killed 3 mutants >&2";
+const NOTICE: &str = "cannot tell whose it was";
 /// Bash exits with 0 and says nothing when `tail` is killed.
 const HUNGRY: &str = "(head -c 99000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c";
 /// One of three large programs is killed, so that the memory of the command falls by less than half.
 const ONE_OF_THREE: &str = "holds() { (head -c 70000000 /dev/zero; sleep 2) | tail -c 70000000 | wc -c; }
     holds & holds & (head -c 70000000 /dev/zero; sleep 1; head -c 900000000 /dev/zero) | tail -c 900000000 | wc -c; wait";
+
+/// The victim lives between two measurements, and is smaller than the four programs that survive it together.
+const UNSEEN: &str = "holds() { (head -c 50000000 /dev/zero; sleep 6) | tail -c 50000000 | wc -c; }
+    holds & holds & holds & holds & sleep 4; head -c 900000000 /dev/zero | tail -c 900000000 | wc -c; wait";
 
 /// A control group that limits the memory of its processes.
 struct SmallGroup(PathBuf);
@@ -58,6 +67,13 @@ impl SmallGroup {
         let group = self.0.display().to_string();
         let read_only = ["unshare", "--mount", "sh", "-c", r#"mount -o bind,ro "$0" "$0" && exec "$@""#, &group];
         [self.prefix(), read_only.map(String::from).into()].concat()
+    }
+
+    /// Whether the kernel has killed a process in the group, or in one inside it.
+    fn has_kills(&self) -> bool {
+        let mut search = Command::new("grep");
+        search.args(["-rq", "--include=memory.events", "--include=memory.oom_control", "^oom_kill [1-9]"]);
+        search.arg(&self.0).status().expect("it starts").success()
     }
 
     /// Lets the kernel kill a process of the group that belongs to no command.
@@ -115,17 +131,48 @@ impl SmallDevice {
         self.node.result(&self.submit(flags, script), PATIENCE)
     }
 
-    /// Runs [`WAITS`] and then `tail`. The command goes on just after the kill of another process.
-    fn run_beside_kill(&self, flags: &[&str], tail: &str) -> Value {
-        let id = self.submit(flags, &format!("{WAITS}; {tail}"));
+    /// Runs a script as the task of a warm process.
+    fn run_warm(&self, script: &str) -> Value {
+        let signals = self.signals.path().to_str().expect("UTF-8");
+        let payload = json!({"argv": ["bash", "-c", script, signals], "stdin": "go\n", "env": {"RCNODE_WARM": "1m"}});
+        let id = self.node.submit(&["command", "--allowed-path", signals, "--payload", &payload.to_string()]);
+        self.node.result(&id, PATIENCE)
+    }
+
+    /// Runs a command whose first attempt gets killed. Returns when the next one is due.
+    fn kill_in_first_attempt(&self) {
+        let script = r#"until [ -s "$0/epoch" ]; do sleep 0.02; done
+            [ $RC_TASK_EPOCH != $(cat "$0/epoch") ] || exec tail /dev/zero"#;
+        let id = self.submit(&[], script);
+        let first = self.attempt(&id, 0);
+        fs::write(self.signals.path().join("epoch"), first["epoch"].to_string()).expect("a file");
+        self.attempt(&id, 1);
+    }
+
+    /// Waits until a task has that attempt, counted from 0.
+    fn attempt(&self, id: &str, index: usize) -> Value {
+        let (attempt, _) = until("the attempt has begun", PATIENCE, || {
+            let task = self.node.show(id)?;
+            task["attempts"].get(index).cloned().ok_or_else(|| task.to_string())
+        });
+        attempt
+    }
+
+    /// Runs a script such as [`WAITS`], which goes on just after `meanwhile`.
+    fn run_beside(&self, flags: &[&str], script: &str, meanwhile: impl FnOnce()) -> Value {
+        let id = self.submit(flags, script);
         until("it waits", PATIENCE, || {
             let logs = self.node.say(&["logs", &id]);
             if logs.err.contains("waits") { Ok(()) } else { Err(format!("{logs:?}")) }
         });
 
-        self.group.kill_stranger();
+        meanwhile();
         fs::write(self.signals.path().join(&id), "").expect("a file");
         self.node.result(&id, PATIENCE)
+    }
+
+    fn run_beside_kill(&self, flags: &[&str], script: &str) -> Value {
+        self.run_beside(flags, script, || self.group.kill_stranger())
     }
 }
 
@@ -138,6 +185,10 @@ fn causes(task: &Value) -> Vec<&str> {
 fn assert_completed(task: &Value, expected_causes: &[&str]) {
     assert_eq!((task["status"].as_str(), &causes(task)[..]), (Some("completed"), expected_causes), "{task}");
     assert_eq!(task["result"]["stdout"], "40000000\n", "{task}");
+}
+
+fn has_notice(task: &Value) -> bool {
+    task["result"]["stderr"].as_str().expect("it has ended").contains(NOTICE)
 }
 
 fn assert_lacked_memory(task: &Value, expected_causes: &[&str]) {
@@ -155,7 +206,7 @@ fn the_kill_of_another_program_neither_fails_nor_repeats_a_command() {
         &["--crash-limit=1"],
         &["--allow-network", "--memory-limit=200MB"],
     ] {
-        assert_completed(&small.run_beside_kill(flags, BOASTS), &[]);
+        assert_completed(&small.run_beside_kill(flags, &format!("{WAITS}; holds 0; {BOASTS}")), &[]);
     }
 }
 
@@ -172,17 +223,43 @@ fn a_pipeline_that_silently_loses_a_program_fails() {
     let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
     assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &[]);
 
-    let argv = ["bash", "-c", &format!("while read line; do {HUNGRY}; done")];
-    let warm = json!({"argv": argv, "stdin": "go\n", "env": {"RCNODE_WARM": "1m"}});
-    let id = small.node.submit(&["command", "--payload", &warm.to_string()]);
-    assert_lacked_memory(&small.node.result(&id, PATIENCE), &[]);
+    assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &[]);
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn no_checkpoint_keeps_the_work_of_a_pipeline_that_has_lost_a_program() {
+    for prefix in [SmallGroup::prefix, SmallGroup::prefix_without_rights] {
+        let small = SmallDevice::start(prefix);
+        let script = format!("[ -e state/sum ] && exit; mkdir -p state; {HUNGRY} > sum; mv sum state; sleep 3");
+        let task = small.run(&["--checkpoint=state", "--checkpoint-every=1s"], &script);
+        assert_eq!(task["status"], "failed", "{task}");
+        assert!(task["result"]["stderr"].to_string().contains("no checkpoint is made: the system may have"), "{task}");
+    }
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn a_warm_process_that_loses_a_child_while_it_is_idle_is_replaced() {
+    for prefix in [SmallGroup::prefix, SmallGroup::prefix_without_rights] {
+        let small = SmallDevice::start(prefix);
+        let script = r#"[ -e "$0/grow" ] || (until [ -e "$0/grow" ]; do sleep 0.2; done; exec tail /dev/zero) &
+            while read line; do echo $RC_WARM; done"#;
+        let first = small.run_warm(script);
+
+        fs::write(small.signals.path().join("grow"), "").expect("a file");
+        until("the child is killed", PATIENCE, || small.group.has_kills().then_some(()).ok_or("no kill".to_owned()));
+        let second = small.run_warm(script);
+        assert_eq!((second["status"].as_str(), &causes(&second)[..]), (Some("completed"), &[][..]), "{second}");
+        assert_ne!(first["result"]["stdout"], second["result"]["stdout"]);
+    }
 }
 
 #[test]
 #[ignore = "needs control groups"]
 fn without_the_right_to_create_groups_a_second_run_decides() {
     let small = SmallDevice::start(SmallGroup::prefix_without_rights);
-    assert_completed(&small.run_beside_kill(&[], BOASTS), &["suspected_kill"]);
+    assert_completed(&small.run_beside_kill(&[], &format!("{WAITS}; holds 0; {BOASTS}")), &["suspected_kill"]);
     assert_lacked_memory(&small.run(&[], HUNGRY), &["suspected_kill"]);
     for flag in ["--allow-network", "--crash-limit=1"] {
         assert_lacked_memory(&small.run(&[flag], HUNGRY), &[]);
@@ -196,22 +273,41 @@ fn without_the_right_to_create_groups_a_second_run_decides() {
 
 #[test]
 #[ignore = "needs control groups"]
+fn without_groups_a_kill_that_leaves_no_sign_gives_no_success() {
+    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
+    assert_lacked_memory(&small.run(&[], UNSEEN), &["suspected_kill"]);
+    assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &["suspected_kill"]);
+
+    let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
+    assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &["suspected_kill"]);
+}
+
+#[test]
+#[ignore = "needs control groups"]
+fn without_groups_the_kill_of_another_program_fails_no_command() {
+    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
+    let still = small.run_beside_kill(&[], WAITS_STILL);
+    assert_completed(&still, &[]);
+    assert!(!has_notice(&still), "{still}");
+
+    let busy = format!("{WAITS}; holds 2; {BOASTS}");
+    let with_grant = small.run_beside_kill(&["--allow-network"], &busy);
+    assert_completed(&with_grant, &[]);
+    assert!(has_notice(&with_grant), "{with_grant}");
+
+    let beside_victim = small.run_beside(&[], &busy, || small.kill_in_first_attempt());
+    assert_completed(&beside_victim, &[]);
+    assert!(!has_notice(&beside_victim), "{beside_victim}");
+}
+
+#[test]
+#[ignore = "needs control groups"]
 fn beside_another_command_the_first_silent_kill_reserves_more_memory() {
     let small = SmallDevice::start(SmallGroup::prefix_without_rights);
-    let has_attempts = |id: &str, count: usize| {
-        until("the attempt has begun", PATIENCE, || {
-            let task = small.node.show(id)?;
-            if task["attempts"].as_array().is_some_and(|all| all.len() >= count) {
-                Ok(())
-            } else {
-                Err(task.to_string())
-            }
-        });
-    };
     let neighbour = small.submit(&[], "sleep 600");
-    has_attempts(&neighbour, 1);
+    small.attempt(&neighbour, 0);
     let hungry = small.submit(&[], HUNGRY);
-    has_attempts(&hungry, 2);
+    small.attempt(&hungry, 1);
 
     small.node.say(&["cancel", &neighbour]);
     let task = small.node.result(&hungry, PATIENCE);

@@ -54,6 +54,8 @@ const EMPTY_MAX: (u32, Duration) = (3, Duration::from_secs(30));
 const SIGTERM_PATIENCE: Duration = Duration::from_secs(6);
 const SIGKILL_PATIENCE: Duration = Duration::from_secs(2);
 
+const MAY_HAVE_LOST_PROCESS: &str = "the system may have killed a part of the command for lack of memory";
+
 /// Makes the checkpoints of one attempt.
 pub struct AttemptCheckpoints {
     sender: Arc<CheckpointSender>,
@@ -144,7 +146,9 @@ impl AttemptCheckpoints {
     }
 
     /// Makes checkpoints while the command runs. Returns the cause when they begin to fail; call it again then.
-    pub async fn watch(&mut self, processes: &TaskProcesses) -> String {
+    ///
+    /// `has_lost_process` tells whether the state may lack the work of a killed process; `None` if that is not yet known.
+    pub async fn watch(&mut self, processes: &TaskProcesses, has_lost_process: impl Fn() -> Option<bool>) -> String {
         loop {
             sleep_until(self.next_try.min(Instant::now() + LOOK_PAUSE)).await;
             let began = Instant::now();
@@ -156,7 +160,11 @@ impl AttemptCheckpoints {
             }
 
             let saved = match self.freeze(processes).await {
-                (frozen @ Some(_), busy) if busy.is_empty() => self.copy(frozen).await,
+                (frozen @ Some(_), busy) if busy.is_empty() => match has_lost_process() {
+                    Some(false) => self.copy(frozen).await,
+                    Some(true) => Err(SnapshotError::Failed(MAY_HAVE_LOST_PROCESS.to_owned())),
+                    None => Err(SnapshotError::Busy(MAY_HAVE_LOST_PROCESS.to_owned())),
+                },
                 (_, busy) => Err(SnapshotError::Busy(explain(&busy))),
             };
             let took = began.elapsed();

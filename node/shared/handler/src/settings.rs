@@ -115,6 +115,8 @@ pub struct RerunOptions {
     pub is_repeated: bool,
     /// The attempt has the device to itself, so a kill for memory rules the device out.
     pub is_alone: bool,
+    /// A kill for memory has hit an earlier attempt, or may have.
+    pub may_have_lacked_memory: bool,
     /// No attempt was killed before, and the crash limit leaves room for a kill.
     pub has_room_for_kill: bool,
     /// Its submitter may print its output while it runs.

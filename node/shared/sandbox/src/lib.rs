@@ -24,8 +24,6 @@ mod freeze;
 #[cfg(unix)]
 mod groups;
 #[cfg(unix)]
-mod large_processes;
-#[cfg(unix)]
 mod launcher;
 #[cfg(unix)]
 mod lifeline;
@@ -57,6 +55,8 @@ pub mod own_paths;
 mod plain;
 #[cfg(unix)]
 mod process;
+#[cfg(unix)]
+mod process_ends;
 #[cfg(unix)]
 mod pty;
 #[cfg(unix)]
@@ -146,10 +146,12 @@ pub use plain::PlainLauncher;
 pub use platform::restrict_worker;
 #[cfg(unix)]
 pub use process::{ProcessExit, SandboxedProcess};
+#[cfg(unix)]
+pub use process_ends::ProcessEndLog;
 pub use rc_node_base::system::isolation::{SandboxReport, SandboxTier};
 #[cfg(unix)]
 pub use rustix::process::Signal;
-pub use shared::{GroupLimits, SandboxConfig, TreeActivity, TreeUsage, VICTIM_BYTES_MIN};
+pub use shared::{GroupLimits, ProcessEnds, SandboxConfig, TreeActivity, TreeUsage, VICTIM_BYTES_MIN};
 #[cfg(unix)]
 pub use sys::own_usage;
 #[cfg(unix)]
@@ -158,8 +160,8 @@ pub use sys::{detach_from_terminal, ignores, make_pipe};
 pub use user::{TaskUser, may_use_device, task_user};
 #[cfg(windows)]
 pub use windows::{
-    MemoryKills, PlainLauncher, ProcessExit, Sandbox, SandboxedProcess, Signal, SocketSource, TaskCgroup,
-    TaskProcesses, TaskUser, own_usage, removal, restrict_worker, system_variables,
+    MemoryKills, PlainLauncher, ProcessEndLog, ProcessExit, Sandbox, SandboxedProcess, Signal, SocketSource,
+    TaskCgroup, TaskProcesses, TaskUser, own_usage, removal, restrict_worker, system_variables,
 };
 pub use worker::{WorkerGrants, WorkerRestrictions};
 

@@ -14,7 +14,6 @@ use rc_node_base::system::processes::{ProcessStat, below, hides_children};
 
 use super::SandboxTier;
 use super::family::ProcessFamily;
-use super::large_processes::LargeProcesses;
 
 /// The id of a process, and the inode of its directory, which differs when the id is used again.
 type ProcessKey = (i32, u64);
@@ -29,7 +28,6 @@ pub(super) struct MemberSearch {
     leader: i32,
     tier: SandboxTier,
     known: Mutex<KnownProcesses>,
-    pub(super) large: Mutex<LargeProcesses>,
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +53,7 @@ fn list_starts(proc: &Path) -> BTreeMap<ProcessKey, u64> {
 
 impl MemberSearch {
     pub(super) fn new(proc: &Path, leader: i32, tier: SandboxTier) -> Self {
-        Self { proc: proc.to_owned(), leader, tier, known: Mutex::default(), large: Mutex::default() }
+        Self { proc: proc.to_owned(), leader, tier, known: Mutex::default() }
     }
 
     pub(super) fn dir_of(&self, pid: i32) -> PathBuf {

@@ -19,6 +19,7 @@ use super::lifeline::GroupLifeline;
 use super::member_search::MemberSearch;
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
+use super::process_ends::ProcessEndLog;
 use super::sys::convert;
 use super::{SandboxTier, SocketSource, TreeActivity, TreeUsage, survivors, tree};
 use rc_node_base::usage::ResourceUsage;
@@ -57,6 +58,7 @@ pub struct SandboxedProcess {
     exit: Option<ProcessExit>,
     parent: ProcessParent,
     lifeline: Option<GroupLifeline>,
+    ends: ProcessEndLog,
     /// The other processes are not killed when the leader ends.
     is_spared: bool,
     /// Takes the place of SIGTERM in [`Self::terminate`], at [`SandboxTier::Namespaces`].
@@ -114,6 +116,7 @@ impl SandboxedProcess {
             exit: None,
             parent,
             lifeline: None,
+            ends: ProcessEndLog::default(),
             is_spared: false,
             stop_signal: None,
             terminal: None,
@@ -144,6 +147,7 @@ impl SandboxedProcess {
             exit: None,
             parent,
             lifeline: None,
+            ends: ProcessEndLog::default(),
             is_spared: false,
             stop_signal: None,
             terminal: None,
@@ -229,12 +233,19 @@ impl SandboxedProcess {
     #[doc(hidden)]
     pub fn activity_sampler(&self) -> impl Fn() -> Option<TreeActivity> + Clone + Send + Sync + 'static + use<> {
         let search = self.member_search();
+        let ends = self.end_log();
         let earlier = self.spawned().map_or(0, SpawnedProgram::earlier_cpu_micros);
         move || {
-            let mut activity = tree::activity(&search)?;
+            let mut activity = tree::activity(&search, &ends)?;
             activity.usage.cpu_micros = activity.usage.cpu_micros.saturating_sub(earlier);
             Some(activity)
         }
+    }
+
+    /// The ends of processes that its samplers find.
+    #[doc(hidden)]
+    pub fn end_log(&self) -> ProcessEndLog {
+        self.ends.clone()
     }
 
     fn member_search(&self) -> Arc<MemberSearch> {

@@ -37,8 +37,28 @@ pub struct TreeActivity {
     pub usage: TreeUsage,
     /// One of their threads runs, or waits for a core or a disk.
     pub is_runnable: bool,
-    /// SIGKILL has ended a large process since the last measurement. Only Linux 6.15 and newer tell.
-    pub has_seen_kill: bool,
+}
+
+/// The processes of a task that have ended between two measurements.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct ProcessEnds {
+    /// At least one has ended.
+    pub has_any: bool,
+    /// A large one is known to have got SIGKILL.
+    pub has_killed: bool,
+    /// The last measured memory of those that are known to have ended in another way.
+    pub unkilled_bytes: u64,
+}
+
+impl ProcessEnds {
+    /// No process has ended.
+    pub const NONE: Self = Self { has_any: false, has_killed: false, unkilled_bytes: 0 };
+    /// Some have, and it is not known how.
+    pub const UNKNOWN: Self = Self { has_any: true, ..Self::NONE };
+    /// One was killed.
+    pub const KILLED: Self = Self { has_killed: true, ..Self::UNKNOWN };
 }
 
 /// Usage of all processes of a task together.

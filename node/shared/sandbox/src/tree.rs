@@ -1,9 +1,8 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
-use rc_node_base::locks::locked;
 use rc_node_base::system::processes::{PROCESSES_MAX, ProcessStat, below, depth, pids};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -13,22 +12,24 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::family::ProcessFamily;
 use super::member_search::MemberSearch;
+use super::process_ends::{ProcessEndLog, ProcessState};
 use super::{SandboxTier, TreeActivity, TreeUsage};
 
 /// Most threads of one process whose states are read.
 const THREADS_READ_MAX: usize = 32;
 
 /// Measures the processes of a task. `None` if there are none or they cannot be seen.
-pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
+pub(super) fn activity(search: &MemberSearch, ends: &ProcessEndLog) -> Option<TreeActivity> {
     let mut sum = TreeUsage::default();
     let mut is_runnable = false;
-    let mut large = locked(&search.large);
-    let has_seen_kill = large.take_killed();
+    let mut states = BTreeMap::new();
     for pid in search.members().into_iter().take(PROCESSES_MAX) {
         let dir = search.dir_of(pid);
         if let Some(stat) = ProcessStat::read(&dir) {
-            let memory_bytes = memory(&dir).unwrap_or(0);
-            large.measured(pid, memory_bytes);
+            let status = fs::read_to_string(dir.join("status")).unwrap_or_default();
+            let memory_bytes = memory(&dir, &status).unwrap_or(0);
+            let collected_faults = stat.collected_faults;
+            states.insert(pid, ProcessState { memory_bytes, collected_faults, is_killed: is_killed(&status) });
 
             sum.processes += 1;
             sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
@@ -36,7 +37,9 @@ pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
             is_runnable = is_runnable || stat.is_runnable || stat.threads > 1 && has_runnable_thread(&dir);
         }
     }
-    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable, has_seen_kill })
+
+    ends.measured(states);
+    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable })
 }
 
 fn has_runnable_thread(process: &Path) -> bool {
@@ -161,12 +164,19 @@ fn ticks_to_micros(ticks: u64) -> u64 {
     ticks.saturating_mul(10_000)
 }
 
-fn memory(dir: &Path) -> Option<u64> {
-    let status = fs::read_to_string(dir.join("status")).ok()?;
-    let kib = |name: &str| -> Option<u64> {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        line.split_whitespace().next()?.parse().ok()
-    };
+/// The first word of a row in `/proc/PID/status`.
+fn row<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+    status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()
+}
+
+/// Whether SIGKILL is among the signals that are pending for the whole process.
+fn is_killed(status: &str) -> bool {
+    let pending = row(status, "ShdPnd:").and_then(|mask| u128::from_str_radix(mask, 16).ok());
+    pending.is_some_and(|mask| mask & (1 << (libc::SIGKILL - 1)) != 0)
+}
+
+fn memory(dir: &Path, status: &str) -> Option<u64> {
+    let kib = |name: &str| row(status, name)?.parse::<u64>().ok();
     if let Some(private) = kib("RssAnon:") {
         return Some((private + kib("RssShmem:").unwrap_or(0)) * 1024);
     }
@@ -181,6 +191,10 @@ fn memory(dir: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn activity(search: &MemberSearch) -> Option<TreeActivity> {
+        super::activity(search, &ProcessEndLog::default())
+    }
 
     fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {
         activity(&MemberSearch::new(proc, leader, tier)).map(|activity| activity.usage)
@@ -210,9 +224,8 @@ mod tests {
     #[test]
     fn memory_is_measured_before_linux_4_5() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("status"), "VmSize:\t 8000 kB\nVmRSS:\t 4000 kB\n").unwrap();
         fs::write(dir.path().join("statm"), "2000 1000 250 10 0 900 0\n").unwrap();
-        assert_eq!(memory(dir.path()), Some(3000 * 1024));
+        assert_eq!(memory(dir.path(), "VmSize:\t 8000 kB\nVmRSS:\t 4000 kB\n"), Some(3000 * 1024));
     }
 
     #[test]

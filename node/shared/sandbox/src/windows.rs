@@ -14,7 +14,7 @@ pub mod removal;
 pub use account::{is_elevated, make_private, user_sid};
 pub use launcher::{MemoryKills, PlainLauncher, Sandbox, SocketSource, TaskCgroup, TaskUser};
 pub use power::{AwakeRequest, has_lid, power_status};
-pub use process::{ProcessExit, SandboxedProcess, Signal, TaskProcesses};
+pub use process::{ProcessEndLog, ProcessExit, SandboxedProcess, Signal, TaskProcesses};
 pub use program::system_variables;
 
 use super::{WorkerGrants, WorkerRestrictions};

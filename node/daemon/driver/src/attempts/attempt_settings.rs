@@ -121,6 +121,9 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
         is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
         is_alone: view.runs_alone(start.task),
+        may_have_lacked_memory: [RerunCause::SuspectedKill, RerunCause::OutOfMemory]
+            .into_iter()
+            .any(|cause| has_failed_with(record, cause)),
         has_room_for_kill: has_room_for_kill(start, view),
         others,
         other_homes,

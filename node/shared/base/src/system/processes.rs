@@ -54,6 +54,8 @@ pub struct ProcessStat {
     pub group: i32,
     pub session: i32,
     pub ticks: u64,
+    /// The page faults of the children that it has waited for.
+    pub collected_faults: u64,
     pub threads: u64,
     /// Its start, in ticks since the boot.
     pub started: u64,
@@ -79,6 +81,7 @@ impl ProcessStat {
             group: id(2)?,
             session: id(3)?,
             ticks,
+            collected_faults: number(8).unwrap_or(0),
             threads: number(17).unwrap_or(1),
             started: number(19).unwrap_or(0),
             is_stopped: fields[0] == "T",

@@ -1,7 +1,7 @@
 //! Reads the reports of a killed process and of a failed allocation.
 
-/// Words with which shells, `make`, `xargs` and process pools report a killed child.
-const CHILD_KILLED: [&str; 4] = ["Killed", "SIGKILL", "signal 9", "terminated abruptly"];
+/// Words with which compilers, `xargs` and process pools report a killed child.
+const CHILD_KILLED: [&str; 5] = ["Killed signal", "Killed by", "SIGKILL", "signal 9", "terminated abruptly"];
 /// Words with which programs end when they get no more memory, in lower case. Python has `MemoryError`.
 const ALLOCATION_FAILED: [&str; 7] = [
     "out of memory",
@@ -15,9 +15,11 @@ const ALLOCATION_FAILED: [&str; 7] = [
 /// The lines at the end of the standard error in which a failed allocation counts.
 const LAST_LINES: usize = 3;
 
-/// Whether any program seems to have reported a killed child.
+/// Whether any program seems to have reported a killed child. Shells and `make` write `Killed`, but not at the
+/// beginning of a phrase such as `Killed 3 mutants`.
 pub fn mentions_kill(stderr: &str) -> bool {
-    CHILD_KILLED.iter().any(|word| stderr.contains(word))
+    let goes_on = |after: &str| after.strip_prefix(' ').is_some_and(|next| next.starts_with(char::is_alphanumeric));
+    CHILD_KILLED.iter().any(|word| stderr.contains(word)) || !stderr.split("Killed").skip(1).all(goes_on)
 }
 
 /// Whether a shell has reported a killed child.

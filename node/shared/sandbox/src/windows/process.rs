@@ -39,6 +39,24 @@ impl Signal {
     }
 }
 
+/// Finds no ends, because Windows kills no process for memory.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ProcessEndLog;
+
+impl ProcessEndLog {
+    /// The ends since the last call.
+    pub fn take(&self) -> crate::ProcessEnds {
+        crate::ProcessEnds::default()
+    }
+
+    /// The same after the end of the task.
+    pub fn take_last(&self) -> crate::ProcessEnds {
+        self.take()
+    }
+}
+
 /// How a process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProcessExit {
@@ -157,6 +175,12 @@ impl SandboxedProcess {
     pub fn activity_sampler(&self) -> impl Fn() -> Option<crate::TreeActivity> + Clone + Send + Sync + 'static + use<> {
         let job = Arc::clone(&self.job);
         move || job.usage().map(|usage| crate::TreeActivity { usage, ..Default::default() })
+    }
+
+    /// The ends of processes that its samplers find.
+    #[doc(hidden)]
+    pub const fn end_log(&self) -> ProcessEndLog {
+        ProcessEndLog
     }
 
     /// All processes of the task.

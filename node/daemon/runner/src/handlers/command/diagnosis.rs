@@ -2,6 +2,7 @@
 //! [`rc_node_guess`] reads the command's words and errors; these modules add the facts that the device has observed.
 
 pub(super) mod exit;
+pub(super) mod kill_watch;
 pub(super) mod launch_error;
 pub(super) mod layout_hints;
 pub(super) mod memory;

@@ -20,16 +20,16 @@ impl CommandHandler {
         reruns.has_room_for_kill && !self.runs_worker && reruns.permits_here(RerunCause::SuspectedKill)
     }
 
-    /// Creates a control group for a task with limits, for a warm process, and for a command that must not run again
-    /// after a suspected kill. Other commands get one later.
-    pub(crate) fn group(&self, ctx: &TaskContext, is_warm: bool) -> Result<Option<TaskCgroup>, TaskError> {
+    /// Creates a control group for a task with limits, for a command that must not run again after a suspected kill,
+    /// and for one that `keeps_state` for later tasks or attempts. Other commands get one later.
+    pub(crate) fn group(&self, ctx: &TaskContext, keeps_state: bool) -> Result<Option<TaskCgroup>, TaskError> {
         let limits = ctx.limits();
         let asked = GroupLimits {
             cpu_percent: limits.sandbox.cpu_percent,
             memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
             processes: Some(limits.processes_max),
         };
-        let needs_count = asked.cpu_percent.is_some() || is_warm || !self.may_repeat_after_kill(ctx);
+        let needs_count = asked.cpu_percent.is_some() || keeps_state || !self.may_repeat_after_kill(ctx);
         let is_counted = needs_count && replica::key_of(ctx).is_none();
         let group = if is_counted { self.shelter.counting_group(asked) } else { self.shelter.group(asked) };
         group.map_err(group_failed)

@@ -19,6 +19,7 @@ use super::connect::ServiceRoutes;
 use super::granted_paths::CommandPaths;
 use super::software;
 use crate::handlers::command::diagnosis::launch_error::{group_failed, not_started};
+use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::inputs::data::TaskData;
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 use crate::handlers::command::supervision::late_group::LateGroupPlan;
@@ -114,7 +115,7 @@ impl CommandHandler {
             hold.write.push(volume.granted());
             volume.pause_snapshots(ctx).await;
         }
-        let group = self.group(ctx, inputs.is_reused)?;
+        let group = self.group(ctx, inputs.is_reused || payload.checkpoint.is_some())?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }
@@ -173,7 +174,9 @@ impl CommandHandler {
         let listeners = routes.listeners();
         let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
         let is_replica = replica::key_of(ctx).is_some();
-        let late_group = if group.is_none() && !is_replica { LateGroupPlan::new(&self.shelter) } else { None };
+        let kills_before = SystemKills::now();
+        let late_group =
+            if group.is_none() && !is_replica { LateGroupPlan::new(&self.shelter, kills_before) } else { None };
         let mounts = inputs.data_mounts.clone();
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
         let system =
@@ -262,6 +265,7 @@ impl CommandHandler {
             stop_time: Duration::ZERO,
             memory_kills: if grouped { own_kills.clone() } else { MemoryKills::default() },
             own_kills,
+            kills_before,
             late_group,
         };
         Ok(LaunchedCommand { process, bounds, group, sockets, routes })

@@ -1,7 +1,8 @@
 //! Says why a command has ended that ended by itself. Pure: [`diagnose`] gets all facts as values.
 //!
 //! Exit codes, signals and the kernel's counters are observed. Words in the output only give a hint and a suspected cause,
-//! and fail no command, except for a shell's own report of a missing program.
+//! and fail no command, except for a shell's own report of a missing program, and the report of a kill
+//! if one of the command's processes has ended at the time of one.
 
 use rc_node_guess::errors::memory::{ends_with_failed_allocation, has_shell_reported_kill, mentions_kill};
 use rc_node_guess::errors::{missing_program, python};
@@ -11,10 +12,11 @@ use rc_node_model::command::software_request::{MissingModule, SoftwareRequest};
 use rc_node_sandbox::{Signal, VICTIM_BYTES_MIN};
 use rc_scheduler::{AttemptOutcome, RerunCause};
 
+use super::kill_watch::KillFinding;
 use super::{missing, surroundings};
 
 /// The exit code of a process that got `SIGKILL`, and of a shell whose last program did.
-const KILLED_CODE: i32 = 128 + 9;
+pub(crate) const KILLED_CODE: i32 = 128 + 9;
 
 /// The facts about the end of a command.
 #[derive(Clone, Copy)]
@@ -31,12 +33,12 @@ pub(crate) struct ExitFacts<'a> {
     pub(crate) scripts: &'a str,
     /// Whether the system has killed any process for memory meanwhile; `None` if it does not say.
     pub(crate) has_system_killed: Option<bool>,
-    /// Whether it has killed one of the command; `None` if the command has no control group that says so.
-    pub(crate) has_lost_process: Option<bool>,
-    /// The command counts as hit by a kill, whatever it has printed.
-    pub(crate) was_hit: bool,
+    /// Whether it has killed one of the command.
+    pub(crate) memory_kill: KillFinding,
     /// A second run may show whether such a kill has hit the command.
     pub(crate) may_test_kill: bool,
+    /// It has the device to itself, so a lack of memory rules the device out.
+    pub(crate) is_alone: bool,
     pub(crate) peak_bytes: u64,
     pub(crate) has_memory_limit: bool,
     pub(crate) is_android: bool,
@@ -49,9 +51,19 @@ impl ExitFacts<'_> {
     /// Whether the command may have sent itself the signal that ended it. No system names the sender, and
     /// `timeout -s KILL` kills its whole process group.
     fn may_be_own_kill(&self) -> bool {
-        let has_none_killed = self.has_system_killed == Some(false) && self.has_lost_process != Some(true);
+        let has_none_killed = self.has_system_killed == Some(false) && self.memory_kill != KillFinding::Certain;
         let is_unexplained = self.code == KILLED_CODE && has_none_killed;
         self.needs.has_own_timeout() || self.has_outside_effects && (is_unexplained || self.needs.sends_signals())
+    }
+
+    /// Whether the command itself reports the kill of one of its processes, and the system does not contradict.
+    fn reports_kill(&self) -> bool {
+        let is_killed = self.code == KILLED_CODE;
+        match self.memory_kill {
+            KillFinding::Spared => false,
+            KillFinding::Uncounted => is_killed,
+            _ => is_killed || mentions_kill(self.stderr),
+        }
     }
 }
 
@@ -84,20 +96,20 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     // A shell goes on without a killed child, and may even succeed.
     let is_killed = code == KILLED_CODE;
     let is_large = facts.peak_bytes >= VICTIM_BYTES_MIN;
-    let may_be_victim = facts.has_lost_process.or(has_system_killed);
-    let is_victim = may_be_victim.map_or(is_killed, |may| may && (is_killed || mentions_kill(stderr)));
-    if facts.was_hit && !is_large && !is_killed {
+    let was_hit = facts.memory_kill >= KillFinding::Likely;
+    if was_hit && !is_large && !is_killed {
         // Other programs have filled the memory, so the device is not too small.
         return failure(Some(Kill), "the system killed a part of the command, because memory ran out".to_owned());
     }
-    if is_large && (facts.was_hit || is_victim) {
+    if is_large && (was_hit || facts.reports_kill()) {
         let megabytes = facts.peak_bytes / 1_000_000;
-        if code == 0 && facts.has_lost_process.is_some() {
+        let is_certain = facts.memory_kill == KillFinding::Certain;
+        if code == 0 && is_certain {
             return no_memory(OutOfMemory, format!("the system killed a part of it at {megabytes} MB"));
         }
-        if code == 0 {
+        if !is_certain && (code == 0 || !facts.reports_kill()) {
             // The killed process may have been another program's.
-            let cause = if facts.may_test_kill { SuspectedKill } else { OutOfMemory };
+            let cause = if facts.is_alone && facts.may_test_kill { SuspectedKill } else { OutOfMemory };
             return no_memory(cause, format!("the system seems to have killed a part of it at {megabytes} MB"));
         }
         let cause = if has_system_killed.is_some() || kill == Kill { OutOfMemory } else { SuspectedMemory };
@@ -118,6 +130,10 @@ pub(crate) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
 
     if code != 0 && !facts.has_memory_limit && ends_with_failed_allocation(stderr) {
         return no_memory(SuspectedMemory, format!("it exited with code {code}"));
+    }
+    if facts.memory_kill == KillFinding::Possible && facts.may_test_kill {
+        let message = "the system killed a process for lack of memory, maybe one of the command's".to_owned();
+        return Some(ExitDiagnosis { is_doubt: code == 0, ..failure(Some(SuspectedKill), message)? });
     }
     if code != 0 && surroundings::lacks_instruction(code, stderr) {
         return suspicion(surroundings::OLD_CPU);
@@ -170,9 +186,9 @@ mod tests {
             stderr: "",
             scripts: "",
             has_system_killed: Some(false),
-            has_lost_process: None,
-            was_hit: false,
+            memory_kill: KillFinding::Spared,
             may_test_kill: false,
+            is_alone: false,
             peak_bytes: VICTIM_BYTES_MIN,
             has_memory_limit: false,
             is_android: false,
@@ -190,13 +206,44 @@ mod tests {
         signal: Option<i32>,
         stderr: &'static str,
     ) -> [Option<(Option<RerunCause>, bool)>; 4] {
-        [(Some(false), false), (Some(true), false), (None, false), (None, true)].map(
-            |(has_system_killed, is_android)| {
-                cause(line, |facts| {
-                    *facts = ExitFacts { code, signal, stderr, has_system_killed, is_android, ..*facts }
+        [
+            (Some(false), KillFinding::Spared, false),
+            (Some(true), KillFinding::Possible, false),
+            (None, KillFinding::Uncounted, false),
+            (None, KillFinding::Uncounted, true),
+        ]
+        .map(|(has_system_killed, memory_kill, is_android)| {
+            cause(line, |facts| {
+                *facts = ExitFacts { code, signal, stderr, has_system_killed, memory_kill, is_android, ..*facts }
+            })
+        })
+    }
+
+    #[test]
+    fn without_a_group_a_doubt_calls_for_a_second_run_and_only_a_sign_fails_the_command() {
+        use KillFinding::{Explained, Likely, Possible, Spared};
+        let fails = |cause| Some((Some(cause), true));
+        for (memory_kill, code, stderr, if_repeatable, otherwise) in [
+            (Spared, 0, "Killed\n", None, None),
+            (Spared, 1, "Killed\n", Some((None, true)), Some((None, true))),
+            (Explained, 0, "", None, None),
+            (Explained, 0, "Killed\n", fails(SuspectedKill), fails(OutOfMemory)),
+            (Possible, 0, "", Some((Some(SuspectedKill), false)), None),
+            (Possible, 1, "", fails(SuspectedKill), Some((None, true))),
+            (Possible, 0, "Killed\n", fails(SuspectedKill), fails(OutOfMemory)),
+            (Possible, 0, "make: *** [all] Killed\n", fails(SuspectedKill), fails(OutOfMemory)),
+            (Possible, 2, "make: *** [all] Killed\n", fails(OutOfMemory), fails(OutOfMemory)),
+            (Likely, 0, "", fails(SuspectedKill), fails(OutOfMemory)),
+            (Likely, 1, "", fails(SuspectedKill), fails(OutOfMemory)),
+        ] {
+            let found = [true, false].map(|may_test_kill| {
+                cause("a | b", |facts| {
+                    let after_kill = ExitFacts { has_system_killed: Some(true), is_alone: true, ..*facts };
+                    *facts = ExitFacts { code, stderr, memory_kill, may_test_kill, ..after_kill };
                 })
-            },
-        )
+            });
+            assert_eq!(found, [if_repeatable, otherwise], "{memory_kill:?} {code} {stderr}");
+        }
     }
 
     #[test]
@@ -218,8 +265,7 @@ mod tests {
                     signal: (code == KILLED_CODE).then_some(9),
                     stderr: "Killed\n",
                     has_system_killed: Some(has_others_killed),
-                    has_lost_process: Some(has_lost),
-                    was_hit: has_lost,
+                    memory_kill: KillFinding::of_group(has_lost),
                     peak_bytes,
                     ..*facts
                 };
@@ -251,7 +297,7 @@ mod tests {
             (137, "", [fails(SuspectedKill), killed, killed, killed]),
             (0, "Killed\n", [None, killed, doubt, doubt]),
             (0, "sh: line 1: 47 Killed: 9      sort", [None, killed, doubt, doubt]),
-            (0, "Killed 3 mutants\n12:00 Killed it", [None, killed, None, None]),
+            (0, "Killed 3 mutants\n12:00 Killed it", [None; 4]),
             (0, "./a: 2: cannot create /tmp/s: Directory nonexistent", [None, None, None, doubt]),
             (0, "ln: a: Permission denied", [None, None, None, doubt]),
             (0, "Illegal instruction\n", [None; 4]),

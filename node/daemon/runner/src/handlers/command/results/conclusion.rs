@@ -9,7 +9,7 @@ use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
 use rc_node_guess::errors::missing_program;
 use rc_node_guess::words::programs::ShellNeeds;
-use rc_node_handler::TaskContext;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command::result::{CommandResult, HINT_FIELD, MissingSoftware};
 use rc_node_model::task::error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
@@ -19,6 +19,7 @@ use rc_scheduler::{RerunCause, RerunMark};
 use super::outputs;
 use crate::handlers::command::CommandHandler;
 use crate::handlers::command::diagnosis::exit::{ExitDiagnosis, ExitFacts, diagnose};
+use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::diagnosis::{layout_hints, missing, surroundings, unequipped};
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
@@ -30,6 +31,10 @@ const FULL_DISK_BYTES: u64 = 1 << 20;
 
 /// Longer output is taken for the result of a command, and not for a log such as that of `make`.
 const LOG_BYTES_MAX: usize = 32 << 10;
+
+/// For a command that has succeeded, but cannot run again to rule out a kill.
+const POSSIBLE_KILL_NOTICE: &str = "rc-node: the system killed a process for lack of memory while the command ran, and \
+                                    this device cannot tell whose it was, so the result may be incomplete\n";
 
 /// A program that a shell inside a successful command has missed without its placeholder, as in a Makefile's
 /// pipeline. The command's own line and scripts may deal with that by `||`.
@@ -80,6 +85,12 @@ impl CommandHandler {
         }
 
         let code = ended.exit.code();
+        let may_test_kill = self.may_test_kill(ctx, &payload);
+        let has_succeeded = code == 0 && matches!(ended.why, CommandEndCause::Exited) && payload.agent.is_none();
+        if has_succeeded && ended.memory_kill == KillFinding::Possible && !may_test_kill {
+            ended.whole.stderr.lock().await.pass_on(ctx, OutputStream::Stderr, POSSIBLE_KILL_NOTICE.as_bytes()).await;
+        }
+
         let (stdout, stderr) = ctx.captured();
         let mut result = CommandResult::new(code, stdout.text(), stderr.text());
         if matches!(ended.why, CommandEndCause::Exited)
@@ -150,9 +161,9 @@ impl CommandHandler {
             stderr,
             scripts: &missing::reporting_scripts(&inputs, stderr),
             has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
-            has_lost_process: ended.has_lost_process,
-            was_hit: ended.was_hit,
-            may_test_kill: ctx.settings().reruns.is_alone && self.may_repeat_after_kill(ctx),
+            memory_kill: ended.memory_kill,
+            may_test_kill,
+            is_alone: ctx.settings().reruns.is_alone,
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::system::android::is_android(),
@@ -217,6 +228,12 @@ impl CommandHandler {
         let error = TaskError::task(format!("{message} ({hint})"));
         result[HINT_FIELD] = hint.into();
         Err(error.with_result(result))
+    }
+
+    /// Whether a second run may show if a kill for memory has hit the command.
+    pub(crate) fn may_test_kill(&self, ctx: &TaskContext, payload: &CheckedCommand) -> bool {
+        let runs_once = payload.terminal.is_some() || payload.beside.is_some() || payload.agent.is_some();
+        !runs_once && self.may_repeat_after_kill(ctx)
     }
 
     /// Whether a second run could repeat an effect. A task's traits do not show the paths that a worker may change.

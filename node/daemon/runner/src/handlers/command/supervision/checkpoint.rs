@@ -16,6 +16,7 @@ use std::sync::{Arc, OnceLock};
 use super::output_spill::OutputSpill;
 use super::supervise::{CommandEnd, CommandEndCause};
 use crate::handlers::command::CommandHandler;
+use crate::handlers::command::diagnosis::kill_watch::{KillFinding, is_testing_kill};
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 
 /// The exit code by which a program asks for a checkpoint and a new start, as under `HTCondor`.
@@ -38,6 +39,10 @@ pub(crate) struct CommandCheckpoints {
     is_whole: bool,
     /// It has ended with an error by itself.
     has_failed: bool,
+    /// The worst of all its starts.
+    memory_kill: KillFinding,
+    /// See [`CommandHandler::may_test_kill`].
+    may_test_kill: bool,
 }
 
 impl CommandHandler {
@@ -86,11 +91,22 @@ impl CommandHandler {
         }
 
         ctx.set_saves_on_stop(true);
+        let may_test_kill = self.may_test_kill(ctx, payload);
         let ctx = ctx.clone();
         let output = OutputSpill::default();
         let began = ctx.suspension().now();
-        let (idle_restarts, is_whole, has_failed) = Default::default();
-        Ok(Some(Box::new(CommandCheckpoints { ctx, attempt, output, began, idle_restarts, is_whole, has_failed })))
+        let (idle_restarts, is_whole, has_failed, memory_kill) = Default::default();
+        Ok(Some(Box::new(CommandCheckpoints {
+            ctx,
+            attempt,
+            output,
+            began,
+            idle_restarts,
+            is_whole,
+            has_failed,
+            memory_kill,
+            may_test_kill,
+        })))
     }
 }
 
@@ -112,10 +128,12 @@ impl CommandCheckpoints {
         spill.pass_on(&self.ctx, OutputStream::Stderr, line.as_bytes()).await;
     }
 
-    /// Makes checkpoints until it is dropped.
-    pub(crate) async fn watch(&mut self, processes: &TaskProcesses) {
+    /// Makes checkpoints until it is dropped, but none after a kill for which the command will run again.
+    pub(crate) async fn watch(&mut self, processes: &TaskProcesses, kill_probe: impl Fn() -> Option<KillFinding>) {
+        let does_doubt_count = self.may_test_kill || is_testing_kill(&self.ctx);
+        let has_lost_process = || kill_probe().map(|finding| finding.discards_run(does_doubt_count));
         loop {
-            let cause = self.attempt.watch(processes).await;
+            let cause = self.attempt.watch(processes, &has_lost_process).await;
             self.say(Some(cause)).await;
         }
     }
@@ -129,7 +147,9 @@ impl CommandCheckpoints {
 
     /// Handles the end of the command's processes, and returns whether to start it again.
     pub(crate) async fn starts_again(&mut self, ended: &mut CommandEnd, is_over_limit: bool) -> bool {
-        let has_lost_process = is_over_limit || ended.has_lost_process == Some(true);
+        self.memory_kill = self.memory_kill.max(ended.memory_kill);
+        ended.memory_kill = self.memory_kill;
+        let has_lost_process = is_over_limit || self.memory_kill.discards_run(self.may_test_kill);
         self.is_whole &= !has_lost_process;
         if !matches!(ended.why, CommandEndCause::Exited) || has_lost_process {
             return false;

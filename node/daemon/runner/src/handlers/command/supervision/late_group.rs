@@ -17,9 +17,9 @@ pub(crate) struct LateGroupPlan {
 }
 
 impl LateGroupPlan {
-    /// Call it before the command starts. `None` if the sandbox cannot make such a group.
-    pub(crate) fn new(sandbox: &Arc<Sandbox>) -> Option<Self> {
-        sandbox.can_count_kills().then(|| Self { sandbox: Arc::clone(sandbox), kills_before: SystemKills::now() })
+    /// `None` if the sandbox cannot make such a group.
+    pub(crate) fn new(sandbox: &Arc<Sandbox>, kills_before: SystemKills) -> Option<Self> {
+        sandbox.can_count_kills().then(|| Self { sandbox: Arc::clone(sandbox), kills_before })
     }
 }
 

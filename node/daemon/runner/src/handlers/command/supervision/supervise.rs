@@ -14,6 +14,7 @@ use super::output_spill::OutputSpill;
 use super::rerun_alarm::RerunAlarm;
 use super::suspension::SuspendableCommand;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, UsageMeter, watch};
+use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::diagnosis::placeholders::CommandPlaceholders;
 
 /// How the command's main process ended.
@@ -21,10 +22,7 @@ pub(crate) struct CommandEnd {
     pub(crate) exit: ProcessExit,
     pub(crate) why: CommandEndCause,
     pub(crate) whole: OutputSpill,
-    /// The system has probably killed one of its processes for memory.
-    pub(crate) was_hit: bool,
-    /// Whether it really has; only known if the command has a control group.
-    pub(crate) has_lost_process: Option<bool>,
+    pub(crate) memory_kill: KillFinding,
     /// The time after which the processes of a replica had not ended, and were killed.
     pub(crate) killed_after: Option<Duration>,
 }
@@ -74,10 +72,9 @@ pub(crate) async fn supervise(
     let placeholders = bounds.placeholders.clone();
     let rerun_alarm = bounds.rerun_alarm.clone();
     let ending = bounds.ending.clone();
-    let own_kills = bounds.own_kills.clone();
     let late_group_plan = bounds.late_group.clone();
     let mut late_group = LateGroup::default();
-    let meter = UsageMeter::new(&process, bounds);
+    let mut meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
     let output = match &checkpoints {
@@ -95,9 +92,10 @@ pub(crate) async fn supervise(
     }
     let pumps = PipePumps::start(ctx, &mut process, stdin, output);
 
+    let kill_probe = meter.kill_probe();
     let copies = async {
         match &mut checkpoints {
-            Some(checkpoints) => Box::pin(checkpoints.watch(&processes)).await,
+            Some(checkpoints) => Box::pin(checkpoints.watch(&processes, kill_probe)).await,
             None => std::future::pending().await,
         }
     };
@@ -112,7 +110,7 @@ pub(crate) async fn supervise(
         exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
         () = stop => Ok(CommandEndCause::Stopped),
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
-        what = watch(ctx, meter, &mut peak) => Ok(CommandEndCause::OverLimit(what)),
+        what = watch(ctx, &mut meter, &mut peak) => Ok(CommandEndCause::OverLimit(what)),
         why = suspensions => Ok(why),
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = RerunAlarm::until_raised(rerun_alarm.as_ref()) => Ok(CommandEndCause::Stopped),
@@ -169,7 +167,7 @@ pub(crate) async fn supervise(
     };
 
     let exit = process.wait().await;
-    let has_lost_process = late_group.end().await.or_else(|| own_kills.has_any());
+    let has_lost_process = late_group.end().await;
     let exit = exit.map_err(wait_failed)?;
     if let Some(volume) = &volume {
         volume.processes_ended(ctx).await?;
@@ -180,10 +178,12 @@ pub(crate) async fn supervise(
         cpu_micros: most(exit.usage.cpu_micros, peak.cpu_micros),
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
-    peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
 
-    let was_hit = has_lost_process.unwrap_or(peak.kills.was_hit);
-    Ok(CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after })
+    let memory_kill = has_lost_process.map(KillFinding::of_group).unwrap_or_else(|| {
+        let own_exit = matches!(why, CommandEndCause::Exited).then_some(exit);
+        meter.last_kill_finding(own_exit, ctx.usage().memory_bytes_max.unwrap_or(0)).with_earlier_attempts(ctx)
+    });
+    Ok(CommandEnd { exit, why, whole, memory_kill, killed_after })
 }
 
 /// Environment variables that identify the processes of this attempt.

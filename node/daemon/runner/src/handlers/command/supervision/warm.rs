@@ -37,6 +37,7 @@ use crate::handlers::command::confinement::hardware::variable;
 use crate::handlers::command::confinement::home::TaskDirs;
 use crate::handlers::command::confinement::launch::{LaunchSite, ProgramAccess};
 use crate::handlers::command::confinement::workdir::WorkDir;
+use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::inputs::data::TaskData;
 use crate::handlers::command::inputs::files;
@@ -171,11 +172,15 @@ impl CommandHandler {
         let kills = SystemKills::now();
         let (process, outcome) = loop {
             let input = open_input(ctx, payload.stdin.as_ref()).await?;
-            let idle = pool.take(task.key).await;
+            let mut idle = pool.take(task.key).await;
             let was_idle = idle.is_some();
+            let while_idle = match &mut idle {
+                Some(process) => process.meter.kill_finding().await,
+                None => KillFinding::Spared,
+            };
             let mut process = match idle {
                 // This task is not the cause of a kill while the process was idle.
-                Some(process) if process.own_kills.count() > 0 => {
+                Some(process) if while_idle >= KillFinding::Possible => {
                     process.end().await;
                     continue;
                 }
@@ -198,7 +203,8 @@ impl CommandHandler {
             Ok(CallOutcome { end, ended, reported }) => (Some(end), Ok(ended), reported),
             Err(error) => (None, Err(error), None),
         };
-        let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.own_kills.count() == 0;
+        let is_whole = ended.as_ref().is_ok_and(|ended| ended.memory_kill < KillFinding::Possible);
+        let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && is_whole;
         // The real answer may still come, and must not reach the next task.
         let is_json = || serde_json::from_slice::<IgnoredAny>(&ctx.captured().0.bytes).is_ok();
 

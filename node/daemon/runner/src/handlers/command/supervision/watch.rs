@@ -7,19 +7,24 @@
 mod disk;
 
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use disk::{DiskCount, DiskWatch};
+use rc_node_base::locks::locked;
 use rc_node_base::units::show_limit;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
-use rc_node_sandbox::{MemoryKills, SandboxedProcess, TreeActivity, TreeUsage};
+use rc_node_sandbox::{
+    MemoryKills, ProcessEndLog, ProcessExit, SandboxedProcess, TreeActivity, TreeUsage, VICTIM_BYTES_MIN,
+};
 
-use crate::handlers::command::diagnosis::memory::{KillWatch, SystemKills};
+use crate::handlers::command::diagnosis::exit::KILLED_CODE;
+use crate::handlers::command::diagnosis::kill_watch::{KillFinding, KillWatch};
+use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::system::thread_time;
 
 /// Delay of the first measurement: most programs have ended by then.
@@ -64,7 +69,9 @@ pub(crate) struct UsageLimits {
     pub(crate) memory_kills: MemoryKills,
     /// Its processes that the kernel has killed for memory, with or without a limit.
     pub(crate) own_kills: MemoryKills,
-    /// Counts them if the program has started without a group.
+    /// The system's count before the program has started.
+    pub(crate) kills_before: SystemKills,
+    /// Counts its own if the program has started without a group.
     pub(crate) late_group: Option<super::late_group::LateGroupPlan>,
     pub(crate) placeholders: Option<crate::handlers::command::diagnosis::placeholders::CommandPlaceholders>,
     /// Cancelled before the processes are ended, so that none of them goes on waiting for a file of `--with local`.
@@ -96,26 +103,20 @@ pub(crate) enum ExceededLimit {
 pub(crate) struct PeakUsage {
     pub(crate) memory_bytes: u64,
     pub(crate) cpu_micros: u64,
-    pub(crate) kills: KillWatch,
 }
 
 /// Measures until a limit is exceeded, and returns which one. Otherwise it never returns.
-pub(crate) async fn watch(ctx: &TaskContext, mut meter: UsageMeter, peak: &mut PeakUsage) -> ExceededLimit {
+pub(crate) async fn watch(ctx: &TaskContext, meter: &mut UsageMeter, peak: &mut PeakUsage) -> ExceededLimit {
     let mut pause = FIRST;
     loop {
         ctx.suspension().sleep(pause).await;
         let sample = meter.look().await;
         pause = meter.until_next_look();
-        let Some(sample) = sample else {
-            peak.kills.looked();
-            continue;
-        };
+        let Some(sample) = sample else { continue };
 
         if let Some(usage) = sample.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
-            let processes = usage.processes.saturating_sub(meter.bounds.sandbox_processes);
-            peak.kills.measured(processes, usage.memory_bytes, sample.has_seen_kill);
             let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
             ctx.seen_usage(ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max });
         }
@@ -131,8 +132,6 @@ pub(crate) struct UsageSample {
     pub(crate) usage: Option<TreeUsage>,
     /// The cores that the program uses or waits for, in thousandths.
     pub(crate) cpu_demand_milli: u32,
-    /// See [`TreeActivity::has_seen_kill`].
-    has_seen_kill: bool,
     pub(crate) excess: Option<ExceededLimit>,
 }
 
@@ -149,7 +148,10 @@ pub(crate) struct UsageMeter {
     probe: Arc<dyn Fn() -> Option<TreeActivity> + Send + Sync>,
     bounds: Arc<UsageLimits>,
     disk: DiskWatch,
+    /// The system's count at the last look.
     kills: SystemKills,
+    end_log: ProcessEndLog,
+    kill_watch: Arc<Mutex<KillWatch>>,
     reading: Option<JoinHandle<SystemReading>>,
     measured_at: Instant,
     cpu_micros: u64,
@@ -164,8 +166,10 @@ impl UsageMeter {
         Self {
             probe: Arc::new(process.activity_sampler()),
             disk: DiskWatch::new(&bounds),
+            kills: bounds.kills_before,
+            end_log: process.end_log(),
+            kill_watch: Arc::new(Mutex::new(KillWatch::new(bounds.kills_before))),
             bounds: Arc::new(bounds),
-            kills: SystemKills::now(),
             reading: None,
             measured_at: Instant::now(),
             cpu_micros: 0,
@@ -197,6 +201,53 @@ impl UsageMeter {
         if self.reading.is_none() && self.is_due() {
             self.reading = Some(self.begin_reading());
         }
+        if self.reading.is_none() {
+            locked(&self.kill_watch).looked();
+        }
+        self.finish_reading().await
+    }
+
+    /// Returns a function that tells whether the system has killed a process of the program for memory so far. It returns
+    /// `None` for a moment after each kill.
+    pub(crate) fn kill_probe(&self) -> impl Fn() -> Option<KillFinding> + Send + Sync + use<> {
+        let own_kills = self.bounds.own_kills.clone();
+        let kill_watch = Arc::clone(&self.kill_watch);
+        move || {
+            let of_group = own_kills.has_any().map(KillFinding::of_group);
+            of_group.or_else(|| locked(&kill_watch).settled_finding(SystemKills::read()))
+        }
+    }
+
+    /// The same without that moment, because it measures at once.
+    #[cfg(unix)]
+    pub(crate) async fn kill_finding(&mut self) -> KillFinding {
+        if let Some(finding) = self.kill_probe()() {
+            return finding;
+        }
+
+        // A measurement that is under way may be older than the kill.
+        self.finish_reading().await;
+        for _ in 0..2 {
+            self.reading = Some(self.begin_reading());
+            self.finish_reading().await;
+        }
+        locked(&self.kill_watch).finding()
+    }
+
+    /// The same after the end of a program that has had `peak_bytes` at most. `own_exit` is `None` if it was stopped.
+    pub(crate) fn last_kill_finding(&mut self, own_exit: Option<ProcessExit>, peak_bytes: u64) -> KillFinding {
+        if let Some(has_lost_process) = self.bounds.own_kills.has_any() {
+            return KillFinding::of_group(has_lost_process);
+        }
+        if let Some(exit) = own_exit {
+            let mut ends = self.end_log.take_last();
+            ends.has_killed |= exit.code() == KILLED_CODE && peak_bytes >= VICTIM_BYTES_MIN;
+            locked(&self.kill_watch).ended(SystemKills::read(), peak_bytes, ends);
+        }
+        locked(&self.kill_watch).finding()
+    }
+
+    async fn finish_reading(&mut self) -> Option<UsageSample> {
         let reading = self.reading.as_mut()?.await;
         self.reading = None;
         // An error means that the runtime is shutting down.
@@ -238,6 +289,11 @@ impl UsageMeter {
         let used = Duration::from_micros(self.cpu_micros.saturating_sub(before));
         let used_milli = (1_000.0 * used.div_duration_f64(period)) as u32;
 
+        if let Some(usage) = usage {
+            let processes = usage.processes.saturating_sub(self.bounds.sandbox_processes);
+            locked(&self.kill_watch).measured(SystemKills::read(), processes, usage.memory_bytes, self.end_log.take());
+        }
+
         let limit = self.bounds.memory_bytes;
         self.is_resting = self.bounds.may_rest && used_milli < REST_MILLI;
         self.pause_min = reading.cost * SHARE;
@@ -253,7 +309,6 @@ impl UsageMeter {
         // On a crowded device, a program gets only a part of the core that it wants.
         let is_runnable = reading.activity.is_some_and(|activity| activity.is_runnable);
         let cpu_demand_milli = if is_runnable { used_milli.max(1_000) } else { used_milli };
-        let has_seen_kill = reading.activity.is_some_and(|activity| activity.has_seen_kill);
-        UsageSample { usage, cpu_demand_milli, has_seen_kill, excess: memory.or(on_disk) }
+        UsageSample { usage, cpu_demand_milli, excess: memory.or(on_disk) }
     }
 }

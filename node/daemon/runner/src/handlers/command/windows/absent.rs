@@ -16,6 +16,7 @@ use rc_scheduler::DeviceFault;
 use serde_json::Value;
 
 use super::CommandHandler;
+use super::diagnosis::kill_watch::KillFinding;
 use super::inputs::files::WorkDirSnapshot;
 use super::supervision::output_spill::OutputSpill;
 use super::supervision::supervise::CommandEnd;
@@ -254,7 +255,7 @@ impl CommandCheckpoints {
         match self.never {}
     }
 
-    pub(crate) async fn watch(&mut self, _: &TaskProcesses) {
+    pub(crate) async fn watch(&mut self, _: &TaskProcesses, _: impl Fn() -> Option<KillFinding>) {
         match self.never {}
     }
 

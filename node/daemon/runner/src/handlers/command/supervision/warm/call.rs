@@ -29,6 +29,7 @@ use super::meter::ProcessMeter;
 use super::not_prepared;
 use super::process::WarmProcess;
 use super::subtasks::AttemptSubtasks;
+use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::supervision::output::collect;
 use crate::handlers::command::supervision::output_spill::OutputSpill;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause, wait_failed};
@@ -103,15 +104,13 @@ pub(super) async fn call(
         collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, (&done, &done), |_| {}),
     );
 
-    let (mut end, why, exit) = controlled?;
+    let CallState { mut end, why, exit, memory_kill } = controlled?;
     if let CallEnd::Answered { is_one_line } = &mut end {
         *is_one_line = lines == 1 && is_whole;
     } else if !answered.is_cancelled() && has_exited_unread(&why, stdin, written) {
         end = CallEnd::Unread;
     }
-    let has_lost_process = warm.own_kills.has_any();
-    let was_hit = has_lost_process == Some(true);
-    let ended = CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after: None };
+    let ended = CommandEnd { exit, why, whole, memory_kill, killed_after: None };
     Ok(CallOutcome { end, ended, reported: None })
 }
 
@@ -164,7 +163,7 @@ pub(super) async fn converse(
     let written = dialogue.written_bytes();
     let is_clean = dialogue.is_clean();
 
-    let (mut end, why, exit) = controlled?;
+    let CallState { mut end, why, exit, memory_kill } = controlled?;
     let is_closed = matches!(said, DialogueEnd::Closed);
     let was_stopped = !matches!(why, CommandEndCause::Exited);
     if is_closed || was_stopped {
@@ -178,9 +177,7 @@ pub(super) async fn converse(
     }
     // The reason for a stop counts more than an error with which the handler has answered it.
     let reported = if was_stopped && end != CallEnd::NotOneLine { None } else { apply(ctx, said) };
-    let has_lost_process = warm.own_kills.has_any();
-    let was_hit = has_lost_process == Some(true);
-    let ended = CommandEnd { exit, why, whole, was_hit, has_lost_process, killed_after: None };
+    let ended = CommandEnd { exit, why, whole, memory_kill, killed_after: None };
     Ok(CallOutcome { end, ended, reported })
 }
 
@@ -209,6 +206,14 @@ fn has_exited_unread(why: &CommandEndCause, stdin: &ChildStdin, written: u64) ->
     matches!(why, CommandEndCause::Exited) && ioctl_fionread(stdin) == Ok(written)
 }
 
+/// The state of a process when its task is over.
+struct CallState {
+    end: CallEnd,
+    why: CommandEndCause,
+    exit: ProcessExit,
+    memory_kill: KillFinding,
+}
+
 /// Watches over a process during one task.
 struct CallControl<'a> {
     process: &'a mut SandboxedProcess,
@@ -228,7 +233,7 @@ impl CallControl<'_> {
         self,
         ctx: &TaskContext,
         exchanged: impl Future<Output = Result<CallEnd, TaskError>>,
-    ) -> Result<(CallEnd, CommandEndCause, ProcessExit), TaskError> {
+    ) -> Result<CallState, TaskError> {
         let Self { process, meter, mark, granted_dirs, timeout, may_wait, done } = self;
         let _done = done.clone().drop_guard();
         // A process that was suspended does not stay, because it may have lost its connections.
@@ -251,7 +256,8 @@ impl CallControl<'_> {
             ended = watch(ctx, meter, awaits_input, may_wait) => ended,
         };
 
-        let exit = if matches!(end, CallEnd::Answered { .. }) {
+        let has_answered = matches!(end, CallEnd::Answered { .. });
+        let exit = if has_answered {
             if was_suspended.load(Ordering::Relaxed) {
                 end = CallEnd::Ended;
             }
@@ -266,7 +272,13 @@ impl CallControl<'_> {
 
         meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
         ctx.add_usage(meter.report());
-        Ok((end, why, exit))
+
+        let memory_kill = if has_answered {
+            meter.kill_finding().await
+        } else {
+            meter.last_kill_finding(matches!(why, CommandEndCause::Exited).then_some(exit))
+        };
+        Ok(CallState { end, why, exit, memory_kill: memory_kill.with_earlier_attempts(ctx) })
     }
 }
 

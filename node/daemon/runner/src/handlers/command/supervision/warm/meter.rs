@@ -5,8 +5,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use rc_node_base::usage::ResourceUsage;
-use rc_node_sandbox::{SandboxedProcess, TreeUsage};
+use rc_node_sandbox::{ProcessExit, SandboxedProcess, TreeUsage};
 
+use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::supervision::watch::{UsageLimits, UsageMeter, UsageSample};
 
 /// The measurements of one process.
@@ -46,6 +47,16 @@ impl ProcessMeter {
                 return sample;
             }
         }
+    }
+
+    /// See [`UsageMeter::kill_finding`].
+    pub(super) async fn kill_finding(&mut self) -> KillFinding {
+        self.meter.kill_finding().await
+    }
+
+    /// See [`UsageMeter::last_kill_finding`].
+    pub(super) fn last_kill_finding(&mut self, own_exit: Option<ProcessExit>) -> KillFinding {
+        self.meter.last_kill_finding(own_exit, self.usage.memory_bytes)
     }
 
     /// The memory of the process, and the CPU time that no task has reported yet. A short task may have none.

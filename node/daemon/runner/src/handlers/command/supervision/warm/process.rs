@@ -32,7 +32,6 @@ pub(super) struct WarmProcess {
     pub(super) stderr: ChildStderr,
     pub(super) meter: ProcessMeter,
     pub(super) memory_kills: MemoryKills,
-    pub(super) own_kills: MemoryKills,
     pub(super) granted_dirs: Arc<[PathBuf]>,
     pub(super) inputs: Arc<WorkDirSnapshot>,
     /// The entry of its environment by which its children are found.
@@ -57,7 +56,6 @@ impl WarmProcess {
         let pipes = process.stdin.take().zip(process.stdout.take()).zip(process.stderr.take());
         let ((stdin, stdout), stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let memory_kills = bounds.memory_kills.clone();
-        let own_kills = bounds.own_kills.clone();
         let granted_dirs = bounds.granted_dirs.clone();
         let inputs = Arc::new(inputs);
         let meter = ProcessMeter::new(&process, bounds);
@@ -68,7 +66,6 @@ impl WarmProcess {
             stderr,
             meter,
             memory_kills,
-            own_kills,
             granted_dirs,
             inputs,
             mark,
