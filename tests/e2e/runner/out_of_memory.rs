@@ -161,14 +161,22 @@ impl SmallDevice {
     /// Runs a script such as [`WAITS`], which goes on just after `meanwhile`.
     fn run_beside(&self, flags: &[&str], script: &str, meanwhile: impl FnOnce()) -> Value {
         let id = self.submit(flags, script);
-        until("it waits", PATIENCE, || {
-            let logs = self.node.say(&["logs", &id]);
-            if logs.err.contains("waits") { Ok(()) } else { Err(format!("{logs:?}")) }
-        });
-
+        self.wait_for_error_output(&id, "waits");
         meanwhile();
-        fs::write(self.signals.path().join(&id), "").expect("a file");
-        self.node.result(&id, PATIENCE)
+        self.let_go_on(&id)
+    }
+
+    fn wait_for_error_output(&self, id: &str, text: &str) {
+        until(text, PATIENCE, || {
+            let logs = self.node.say(&["logs", id]);
+            if logs.err.contains(text) { Ok(()) } else { Err(format!("{logs:?}")) }
+        });
+    }
+
+    /// Creates the file for which a task waits, and returns its result.
+    fn let_go_on(&self, id: &str) -> Value {
+        fs::write(self.signals.path().join(id), "").expect("a file");
+        self.node.result(id, PATIENCE)
     }
 
     fn run_beside_kill(&self, flags: &[&str], script: &str) -> Value {
@@ -231,10 +239,13 @@ fn a_pipeline_that_silently_loses_a_program_fails() {
 fn no_checkpoint_keeps_the_work_of_a_pipeline_that_has_lost_a_program() {
     for prefix in [SmallGroup::prefix, SmallGroup::prefix_without_rights] {
         let small = SmallDevice::start(prefix);
-        let script = format!("[ -e state/sum ] && exit; mkdir -p state; {HUNGRY} > sum; mv sum state; sleep 3");
-        let task = small.run(&["--checkpoint=state", "--checkpoint-every=1s"], &script);
-        assert_eq!(task["status"], "failed", "{task}");
-        assert!(task["result"]["stderr"].to_string().contains("no checkpoint is made: the system may have"), "{task}");
+        let waits = r#"until [ -e "$0/$RC_TASK_ID" ]; do sleep 0.1; done"#;
+        let script = format!("[ -e state/sum ] && exit; mkdir -p state; {HUNGRY} > sum; mv sum state; {waits}");
+        let id = small.submit(&["--checkpoint=state", "--checkpoint-every=1s"], &script);
+        small.wait_for_error_output(&id, "no checkpoint is made: the system may have killed");
+
+        let task = small.let_go_on(&id);
+        assert_eq!(task["cause"]["code"], "lacked_memory", "{task}");
     }
 }
 
@@ -294,6 +305,9 @@ fn without_groups_the_kill_of_another_program_fails_no_command() {
     let with_grant = small.run_beside_kill(&["--allow-network"], &busy);
     assert_completed(&with_grant, &[]);
     assert!(has_notice(&with_grant), "{with_grant}");
+
+    let small_all_along = small.run_beside_kill(&["--allow-network"], &format!("{WAITS}; waits 0; echo 40000000"));
+    assert_completed(&small_all_along, &[]);
 
     let beside_victim = small.run_beside(&[], &busy, || small.kill_in_first_attempt());
     assert_completed(&beside_victim, &[]);

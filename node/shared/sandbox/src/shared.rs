@@ -37,6 +37,8 @@ pub struct TreeActivity {
     pub usage: TreeUsage,
     /// One of their threads runs, or waits for a core or a disk.
     pub is_runnable: bool,
+    /// The most memory that one of them has had so far, with its mapped files.
+    pub process_peak_bytes: u64,
 }
 
 /// The processes of a task that have ended between two measurements.

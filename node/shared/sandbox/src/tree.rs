@@ -22,6 +22,7 @@ const THREADS_READ_MAX: usize = 32;
 pub(super) fn activity(search: &MemberSearch, ends: &ProcessEndLog) -> Option<TreeActivity> {
     let mut sum = TreeUsage::default();
     let mut is_runnable = false;
+    let mut process_peak_bytes = 0;
     let mut states = BTreeMap::new();
     for pid in search.members().into_iter().take(PROCESSES_MAX) {
         let dir = search.dir_of(pid);
@@ -34,12 +35,13 @@ pub(super) fn activity(search: &MemberSearch, ends: &ProcessEndLog) -> Option<Tr
             sum.processes += 1;
             sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
             sum.memory_bytes = sum.memory_bytes.saturating_add(memory_bytes);
+            process_peak_bytes = process_peak_bytes.max(kib(&status, "VmHWM:").unwrap_or(0) * 1024);
             is_runnable = is_runnable || stat.is_runnable || stat.threads > 1 && has_runnable_thread(&dir);
         }
     }
 
     ends.measured(states);
-    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable })
+    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable, process_peak_bytes })
 }
 
 fn has_runnable_thread(process: &Path) -> bool {
@@ -169,6 +171,10 @@ fn row<'a>(status: &'a str, name: &str) -> Option<&'a str> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()
 }
 
+fn kib(status: &str, name: &str) -> Option<u64> {
+    row(status, name)?.parse().ok()
+}
+
 /// Whether SIGKILL is among the signals that are pending for the whole process.
 fn is_killed(status: &str) -> bool {
     let pending = row(status, "ShdPnd:").and_then(|mask| u128::from_str_radix(mask, 16).ok());
@@ -176,16 +182,15 @@ fn is_killed(status: &str) -> bool {
 }
 
 fn memory(dir: &Path, status: &str) -> Option<u64> {
-    let kib = |name: &str| row(status, name)?.parse::<u64>().ok();
-    if let Some(private) = kib("RssAnon:") {
-        return Some((private + kib("RssShmem:").unwrap_or(0)) * 1024);
+    if let Some(private) = kib(status, "RssAnon:") {
+        return Some((private + kib(status, "RssShmem:").unwrap_or(0)) * 1024);
     }
 
     // Before Linux 4.5, only `statm` tells which part of the resident pages belongs to files.
     let statm = fs::read_to_string(dir.join("statm")).ok()?;
     let pages = |column: usize| statm.split_whitespace().nth(column)?.parse::<u64>().ok();
     let resident = pages(1)?;
-    (kib("VmRSS:")? * resident.saturating_sub(pages(2)?)).checked_div(resident).map(|kib| kib * 1024)
+    (kib(status, "VmRSS:")? * resident.saturating_sub(pages(2)?)).checked_div(resident).map(|kib| kib * 1024)
 }
 
 #[cfg(test)]

@@ -24,6 +24,9 @@ use rc_scheduler::RerunCause;
 
 use super::memory::SystemKills;
 
+/// A lower peak is no sign of a kill. Small programs that live between two measurements reach it with their mapped files.
+const PEAK_BYTES_MIN: u64 = 64 << 20;
+
 /// The kills whose victim a command of this node has seen, by their numbers in the system's count.
 static EXPLAINED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 
@@ -52,7 +55,7 @@ impl KillFinding {
 
     /// Takes a second doubt about a large command for a sign: the same kill may go unseen in every run.
     pub(crate) fn with_earlier_attempts(self, ctx: &TaskContext) -> Self {
-        let is_large = || ctx.usage().memory_bytes_max >= Some(VICTIM_BYTES_MIN);
+        let is_large = || ctx.usage().memory_bytes_max >= Some(PEAK_BYTES_MIN);
         if self == Self::Possible && is_testing_kill(ctx) && is_large() { Self::Likely } else { self }
     }
 
@@ -75,6 +78,15 @@ pub(crate) fn is_testing_kill(ctx: &TaskContext) -> bool {
     reruns.may_have_lacked_memory && reruns.permits_here(RerunCause::SuspectedKill)
 }
 
+/// One measurement of a command.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CommandSize {
+    pub(crate) processes: u32,
+    pub(crate) bytes: u64,
+    /// The most that one of these processes has had.
+    pub(crate) process_peak_bytes: u64,
+}
+
 /// The measurements of one command, as far as they concern kills.
 #[derive(Debug)]
 pub(crate) struct KillWatch {
@@ -83,10 +95,12 @@ pub(crate) struct KillWatch {
     explained: &'static Mutex<BTreeSet<u64>>,
     /// The kills that may have hit the command, by their numbers.
     suspects: BTreeMap<u64, KillFinding>,
-    /// SIGKILL has ended one of its processes at the time of a kill.
-    has_seen_victim: bool,
+    /// The kills at whose time SIGKILL has ended one of its processes.
+    matched: Vec<u64>,
+    /// That has also happened at another time, so the command sends that signal itself.
+    has_own_kills: bool,
     bytes: u64,
-    /// The most that was measured.
+    /// The most that the measured processes have had.
     bytes_max: u64,
     /// The last look has not measured.
     is_outdated: bool,
@@ -103,7 +117,8 @@ impl KillWatch {
             counts: [count; 2],
             explained: &EXPLAINED,
             suspects: BTreeMap::new(),
-            has_seen_victim: false,
+            matched: Vec::new(),
+            has_own_kills: false,
             bytes: 0,
             bytes_max: 0,
             is_outdated: false,
@@ -113,7 +128,8 @@ impl KillWatch {
     }
 
     /// Notes a measurement. `count` was read after it.
-    pub(crate) fn measured(&mut self, count: SystemKills, processes: u32, bytes: u64, ends: ProcessEnds) {
+    pub(crate) fn measured(&mut self, count: SystemKills, size: CommandSize, ends: ProcessEnds) {
+        let CommandSize { processes, bytes, process_peak_bytes } = size;
         self.has_had_children |= processes > 1;
         if ends.has_any {
             let has_fallen = self.bytes >= VICTIM_BYTES_MIN && bytes + ends.unkilled_bytes <= self.bytes / 2;
@@ -121,13 +137,13 @@ impl KillWatch {
             self.suspect(self.recent_kills(count), finding);
         }
         if ends.has_killed {
-            self.note_victim(count);
+            self.note_sigkill(count);
         }
 
         self.has_missed_kill |= std::mem::take(&mut self.is_outdated) && count != self.counts[1];
         self.counts = [self.counts[1], count];
         self.bytes = bytes;
-        self.bytes_max = self.bytes_max.max(bytes);
+        self.bytes_max = self.bytes_max.max(bytes).max(process_peak_bytes);
     }
 
     /// Notes a look that has not measured.
@@ -136,15 +152,18 @@ impl KillWatch {
     }
 
     /// Notes the end of a command that has had `peak_bytes` at most.
-    pub(crate) fn ended(&mut self, count: SystemKills, peak_bytes: u64, ends: ProcessEnds) {
-        // A process may have grown and died between two measurements.
-        let has_missed_peak = peak_bytes >= VICTIM_BYTES_MIN && peak_bytes > 2 * self.bytes_max;
-        if has_missed_peak && self.has_missed_kill && self.has_had_children {
-            self.suspects.values_mut().for_each(|finding| *finding = KillFinding::Likely);
-        }
+    pub(crate) fn ended(&mut self, count: SystemKills, peak_bytes: u64, mut ends: ProcessEnds) {
+        // The sandbox kills the processes that are left, so a last SIGKILL does not show that the command sends any.
+        ends.has_killed &= !self.recent_kills(count).is_empty();
 
-        self.bytes = peak_bytes;
-        self.measured(count, 0, 0, ends);
+        if peak_bytes >= PEAK_BYTES_MIN && peak_bytes > self.bytes_max {
+            // A process may have grown and died between two measurements.
+            if self.has_had_children && self.has_missed_kill && peak_bytes > 2 * self.bytes_max {
+                self.suspects.values_mut().for_each(|finding| *finding = KillFinding::Likely);
+            }
+            self.bytes = peak_bytes;
+        }
+        self.measured(count, CommandSize::default(), ends);
     }
 
     /// The finding at this count; `None` until two measurements have followed the last kill.
@@ -156,12 +175,16 @@ impl KillWatch {
         if self.counts[0].number().is_none() {
             return KillFinding::Uncounted;
         }
-        if self.has_seen_victim {
+        if !self.matched.is_empty() && !self.has_own_kills {
             return KillFinding::Likely;
         }
 
         let explained = locked(self.explained);
-        let findings = self.suspects.iter().map(|(kill, it)| if explained.contains(kill) { it.lowered() } else { *it });
+        let findings = self.suspects.iter().map(|(kill, finding)| {
+            // Here, a matched kill has met a SIGKILL that the command may have sent itself.
+            let finding = if self.matched.contains(kill) { KillFinding::Possible } else { *finding };
+            if explained.contains(kill) { finding.lowered() } else { finding }
+        });
         findings.max().unwrap_or(KillFinding::Spared)
     }
 
@@ -178,12 +201,17 @@ impl KillWatch {
         }
     }
 
-    fn note_victim(&mut self, count: SystemKills) {
+    fn note_sigkill(&mut self, count: SystemKills) {
         let kills = self.recent_kills(count);
-        self.has_seen_victim |= !kills.is_empty();
-        // A victim cannot be matched to one of several kills.
-        if kills.start() == kills.end() {
-            locked(self.explained).extend(kills);
+        self.has_own_kills |= kills.is_empty();
+        self.matched.extend(kills.clone());
+
+        let mut explained = locked(self.explained);
+        if self.has_own_kills {
+            explained.retain(|kill| !self.matched.contains(kill));
+        } else if kills.start() == kills.end() {
+            // One victim cannot explain several kills.
+            explained.extend(kills);
         }
     }
 }
@@ -214,12 +242,13 @@ mod tests {
             Self(Box::leak(Box::default()))
         }
 
-        /// A pipeline that had 90 MiB before any kill.
+        /// A pipeline that had 90 MiB before any kill, and 200 MiB for a moment.
         fn pipeline(&self, measurements: &[Measurement]) -> KillWatch {
             let mut watch = KillWatch { explained: self.0, ..KillWatch::new(SystemKills::of(0)) };
             for (count, mib, ends) in [(0, 90, NONE)].iter().chain(measurements) {
                 watch.looked();
-                watch.measured(SystemKills::of(*count), 3, mib * MIB, *ends);
+                let size = CommandSize { processes: 3, bytes: mib * MIB, process_peak_bytes: 200 * MIB };
+                watch.measured(SystemKills::of(*count), size, *ends);
             }
             watch
         }
@@ -227,7 +256,7 @@ mod tests {
 
     #[test]
     fn only_a_process_that_ends_at_the_time_of_a_kill_may_be_its_victim() {
-        let cases: [(&[Measurement], _); 9] = [
+        let cases: [(&[Measurement], _); 12] = [
             (&[(0, 3, KILLED)], Spared),
             (&[(1, 3, NONE), (1, 3, NONE)], Spared),
             (&[(1, 90, NONE), (1, 90, NONE), (1, 3, KILLED)], Spared),
@@ -237,6 +266,9 @@ mod tests {
             (&[(1, 80, NONE), (1, 3, UNKNOWN)], Likely),
             (&[(1, 3, UNKNOWN), (1, 3, UNKNOWN)], Likely),
             (&[(1, 80, KILLED)], Likely),
+            (&[(0, 90, KILLED), (1, 90, KILLED)], Possible),
+            (&[(0, 90, KILLED), (1, 3, KILLED)], Possible),
+            (&[(1, 90, KILLED), (1, 90, NONE), (1, 90, KILLED)], Possible),
         ];
         for (measurements, expected) in cases {
             assert_eq!(Node::new().pipeline(measurements).finding(), expected, "{measurements:?}");
@@ -247,12 +279,14 @@ mod tests {
     #[test]
     fn the_end_of_a_command_is_judged_by_its_peak() {
         let earlier_kill = [(1, 90, UNKNOWN), (1, 90, NONE)];
-        let cases: [(&[Measurement], _, _, _); 5] = [
+        let cases: [(&[Measurement], _, _, _); 7] = [
             (&[], 90, UNKNOWN, Likely),
-            (&[], 90, EXITED, Possible),
+            (&[], 200, EXITED, Possible),
+            (&[(0, 1, UNKNOWN)], 200, UNKNOWN, Possible),
             (&[], 900, EXITED, Likely),
-            (&earlier_kill, 90, UNKNOWN, Possible),
+            (&earlier_kill, 200, UNKNOWN, Possible),
             (&earlier_kill, 900, UNKNOWN, Likely),
+            (&[(1, 80, KILLED), (1, 80, NONE)], 200, KILLED, Likely),
         ];
         for (measurements, peak_mib, ends, expected) in cases {
             let mut watch = Node::new().pipeline(measurements);

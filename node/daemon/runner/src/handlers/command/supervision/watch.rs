@@ -23,7 +23,7 @@ use rc_node_sandbox::{
 };
 
 use crate::handlers::command::diagnosis::exit::KILLED_CODE;
-use crate::handlers::command::diagnosis::kill_watch::{KillFinding, KillWatch};
+use crate::handlers::command::diagnosis::kill_watch::{CommandSize, KillFinding, KillWatch};
 use crate::handlers::command::diagnosis::memory::SystemKills;
 use crate::handlers::command::system::thread_time;
 
@@ -289,9 +289,10 @@ impl UsageMeter {
         let used = Duration::from_micros(self.cpu_micros.saturating_sub(before));
         let used_milli = (1_000.0 * used.div_duration_f64(period)) as u32;
 
-        if let Some(usage) = usage {
+        if let Some(TreeActivity { usage, process_peak_bytes, .. }) = reading.activity {
             let processes = usage.processes.saturating_sub(self.bounds.sandbox_processes);
-            locked(&self.kill_watch).measured(SystemKills::read(), processes, usage.memory_bytes, self.end_log.take());
+            let size = CommandSize { processes, bytes: usage.memory_bytes, process_peak_bytes };
+            locked(&self.kill_watch).measured(SystemKills::read(), size, self.end_log.take());
         }
 
         let limit = self.bounds.memory_bytes;
