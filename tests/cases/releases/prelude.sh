@@ -121,7 +121,13 @@ with_warm_pool() {
     rm main.py
 }
 
-# with_little_memory LINE: runs a line beside its own node, in a control group with 300 MB and no swap. Needs root.
+# kill_stranger: lets the kernel kill a process that belongs to no command.
+kill_stranger() {
+    sh -c 'echo 1000 >/proc/self/oom_score_adj; exec tail /dev/zero'
+}
+
+# with_little_memory LINE [ro]: runs a line beside its own node, in a control group with 300 MB and no swap. With ro, the
+# node may not create groups. Needs root.
 with_little_memory() {
     local own group code
     own=$(sed -n 's/^[0-9]*:memory://p' /proc/self/cgroup)
@@ -132,9 +138,10 @@ with_little_memory() {
         echo 300000000 >"$group/memory.max" && echo 0 >"$group/memory.swap.max"
     fi || return
 
-    export -f own_node api
+    export -f own_node api kill_stranger
     # shellcheck disable=SC2016
-    bash -c 'echo $$ >"$0/cgroup.procs" && own_node && eval "$1"' "$group" "$1"
+    unshare --mount bash -c 'echo $$ >"$0/cgroup.procs" && mount -o "bind,$2" "$0" "$0" && own_node && eval "$1"' \
+        "$group" "$1" "${2:-rw}"
     code=$?
     # Killed processes take a moment to leave.
     for _ in {1..50}; do
