@@ -1,8 +1,8 @@
 //! Says why a command has ended that ended by itself. Pure: [`diagnose`] gets all facts as values.
 //!
 //! Exit codes, signals and the kernel's counters are observed. Words in the output only give a hint and a suspected cause,
-//! and fail no command, except for a shell's own report of a missing program, and the report of a kill
-//! if one of the command's processes has ended at the time of one.
+//! and fail no command, except for a shell's own report of a missing program, and the report of a killed program if
+//! one of the command's processes has ended during a kill for memory.
 
 use rc_node_guess::errors::memory::{ends_with_failed_allocation, has_shell_reported_kill, mentions_kill};
 use rc_node_guess::errors::{missing_program, python};

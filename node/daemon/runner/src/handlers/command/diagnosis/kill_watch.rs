@@ -97,14 +97,14 @@ pub(crate) struct KillWatch {
     suspects: BTreeMap<u64, KillFinding>,
     /// The kills at whose time SIGKILL has ended one of its processes.
     matched: Vec<u64>,
-    /// That has also happened at another time, so the command sends that signal itself.
+    /// SIGKILL has ended one of its processes while the system killed none, so the command sends that signal itself.
     has_own_kills: bool,
     bytes: u64,
     /// The most that the measured processes have had.
     bytes_max: u64,
     /// The last look has not measured.
     is_outdated: bool,
-    /// There was a kill at such a time.
+    /// The system has killed a process after a look that has not measured.
     has_missed_kill: bool,
     /// The kill of a command's only process shows in its exit code.
     has_had_children: bool,
@@ -181,7 +181,7 @@ impl KillWatch {
 
         let explained = locked(self.explained);
         let findings = self.suspects.iter().map(|(kill, finding)| {
-            // Here, a matched kill has met a SIGKILL that the command may have sent itself.
+            // The command sends SIGKILL itself, so the loss of such a process is no sign.
             let finding = if self.matched.contains(kill) { KillFinding::Possible } else { *finding };
             if explained.contains(kill) { finding.lowered() } else { finding }
         });

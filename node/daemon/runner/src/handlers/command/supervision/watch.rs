@@ -218,7 +218,7 @@ impl UsageMeter {
         }
     }
 
-    /// The same without that moment, because it measures at once.
+    /// Whether the system has killed a process of the program for memory so far. Measures at once after a recent kill.
     #[cfg(unix)]
     pub(crate) async fn kill_finding(&mut self) -> KillFinding {
         if let Some(finding) = self.kill_probe()() {
