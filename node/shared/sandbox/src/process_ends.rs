@@ -8,6 +8,9 @@
 //! | the exit status in a pidfd that was opened in time | whether it was killed | Linux 6.15 |
 //!
 //! Only the kill of a large process is reported. Scripts often kill small ones, such as a `sleep` in the background.
+//!
+//! A tracer would get every exit status, but it changes programs: an ignored SIGCHLD then makes `epoll_wait` fail with
+//! `EINTR`. The kernel's process connector reports them, too, but only outside of containers.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
