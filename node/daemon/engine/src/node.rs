@@ -6,6 +6,7 @@
 mod boot;
 mod hooks;
 mod local_device;
+mod migration;
 mod multicast;
 mod preparer;
 mod runners;

@@ -30,6 +30,20 @@ pub enum NodeError {
         /// The system's error.
         source: io::Error,
     },
+    /// A later release has migrated the data directory.
+    #[error(
+        "a newer rc-node has used {}: its files have format {format}, and this one reads up to {known}; upgrade rc-node, or \
+         choose another data directory",
+        .data_dir.display()
+    )]
+    NewerFormat {
+        /// The data directory.
+        data_dir: PathBuf,
+        /// The number of its format.
+        format: u32,
+        /// The highest number that this release knows.
+        known: u32,
+    },
     /// The log cannot be opened.
     #[error(transparent)]
     Open(StorageOpenError),

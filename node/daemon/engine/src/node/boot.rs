@@ -1,5 +1,6 @@
 //! Reads the node's state from disk at the start, and records the start before anything is sent.
 
+use super::migration;
 use crate::aliases::AliasIndex;
 use crate::notifications::driver::ALERT_CELL;
 use crate::start_error::NodeError;
@@ -122,6 +123,11 @@ pub(crate) async fn open(data_dir: &Path) -> Result<BootState, NodeError> {
 }
 
 fn read(data_dir: &Path) -> Result<BootState, NodeError> {
+    migration::check_format(data_dir)?;
+    if let Err(error) = identity::pending::apply(data_dir) {
+        tracing::error!(%error, "cannot join the other cluster");
+    }
+
     identity::make_dir(data_dir).map_err(|source| NodeError::DataDir { path: data_dir.to_owned(), source })?;
     clock::continue_from(data_dir);
     let log_dir = data_dir.join(LOG_DIR);
@@ -131,6 +137,11 @@ fn read(data_dir: &Path) -> Result<BootState, NodeError> {
     })?;
     let disk_found = tell(&report);
     let incarnation = count_up(&log_dir, &mut storage, &report)?;
+
+    // A node must start on a full disk, too. No step is needed for that: blobs are checked when they are read.
+    if let Err(error) = migration::migrate(data_dir) {
+        tracing::warn!(%error, "cannot bring the data directory into today's format; the next start tries again");
+    }
 
     let mut durable = DurableState { incarnation, ..DurableState::default() };
     let mut known = Vec::new();
@@ -173,8 +184,8 @@ fn read(data_dir: &Path) -> Result<BootState, NodeError> {
 }
 
 /// Records a new incarnation on disk before the node starts, so that nobody can mistake it for an earlier one. It is
-/// written to the counter, which works even on a full disk, and to the log, where versions without a counter look for
-/// it.
+/// written to the counter, which works even on a full disk, and to the log, which stands in for a counter that is
+/// missing or damaged.
 fn count_up(log_dir: &Path, storage: &mut LogStore, report: &RecoveryReport) -> Result<Incarnation, NodeError> {
     let in_log = storage.cell(BOOTS_CELL).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes);
     let mut counter = match DurableCounter::open(log_dir) {

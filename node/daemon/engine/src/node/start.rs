@@ -94,9 +94,6 @@ struct StartedNetwork {
 /// Starts everything but the driver.
 pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> Result<AssembledNode, NodeError> {
     check_webhook(config).map_err(|why| NodeError::AlertWebhook { why })?;
-    if let Err(error) = identity::pending::apply(&config.data_dir) {
-        tracing::error!(%error, "cannot join the other cluster");
-    }
     let mut boot = boot::open(&config.data_dir).await?;
     let secret = identity::load_or_create_cluster(&config.data_dir)?;
     let keypair = identity::load_or_create(&config.data_dir)?;

@@ -123,8 +123,7 @@ fn trim(cache_dir: &Path, bytes_max: u64) {
     let mut packages = Vec::new();
     visit_files(&cache_dir.join(PACKAGES_DIR), &|_| false, &mut |path, size| {
         let mark = cache_dir.join(MARKS_DIR).join(path.file_name().unwrap_or_default());
-        // Earlier releases kept the last use as the date of the package.
-        let used = mark.metadata().or_else(|_| path.metadata()).and_then(|about| about.modified());
+        let used = mark.metadata().and_then(|about| about.modified());
         let age = used.map_or(AGE_MAX, |date| date.elapsed().unwrap_or_default());
         packages.push((age, size, [path, mark]));
     });
@@ -191,11 +190,13 @@ mod tests {
         let packages = dir.path().join(PACKAGES_DIR);
         fs::create_dir(&packages).unwrap();
         for (name, days, size) in [("new", 1, 4), ("older", 2, 4), ("used", 3, 4), ("expired", 31, 0)] {
-            let file = File::create(packages.join(name)).unwrap();
-            file.set_len(size).unwrap();
-            file.set_modified(SystemTime::now() - Duration::from_hours(24 * days)).unwrap();
+            File::create(packages.join(name)).unwrap().set_len(size).unwrap();
+            mark_used(dir.path(), name).unwrap();
+            let mark = File::options().write(true).open(dir.path().join(MARKS_DIR).join(name)).unwrap();
+            mark.set_modified(SystemTime::now() - Duration::from_hours(24 * days)).unwrap();
         }
 
+        File::options().write(true).open(packages.join("used")).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         let date = || packages.join("used").metadata().unwrap().modified().unwrap();
         let before = date();
         mark_used(dir.path(), "used").unwrap();

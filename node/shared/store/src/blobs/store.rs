@@ -190,7 +190,7 @@ impl BlobStore {
         };
 
         let store = Arc::new(store);
-        store.check_unsynced(markers)?;
+        store.check_unsynced(&markers)?;
         store.collect();
         Ok(store)
     }

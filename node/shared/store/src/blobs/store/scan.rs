@@ -41,7 +41,7 @@ pub(super) fn scan(
     let began = journal.values().map(|line| line.used).fold(store_time(SystemTime::now()), Ord::max);
     let mut index = BlobIndex::new(grace, began);
     let now = index.now();
-    // An older version has no journal and ignores removals, so it may have left blobs that would look like new uploads.
+    // Without a journal, the blobs that are left of removed tasks would look like new uploads.
     let mut removed = HashSet::new();
     for (task, blobs) in tasks {
         removed.extend(blobs.hashes().filter(|_| journal.is_empty() && blobs.is_removed()));

@@ -16,8 +16,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(super) const MARKER_ENDING: &str = "unsynced";
-/// 0.5.0 keeps its markers here.
-const OLD_MARKERS_DIR: &str = "unsynced";
 /// For each use. Limits the time that a start spends on checking.
 const UNSYNCED_BYTES_MAX: u64 = 1 << 30;
 
@@ -133,12 +131,9 @@ impl BlobStore {
     }
 
     /// Removes the marked blobs that a power cut has damaged, brings back those that were lent, and syncs all.
-    pub(super) fn check_unsynced(self: &Arc<Self>, mut markers: Vec<PathBuf>) -> io::Result<()> {
-        let old = fs::read_dir(self.dir.join(OLD_MARKERS_DIR)).into_iter().flatten().flatten();
-        markers.extend(old.map(|marker| marker.path()));
-
+    pub(super) fn check_unsynced(self: &Arc<Self>, markers: &[PathBuf]) -> io::Result<()> {
         let mut whole = Vec::new();
-        for marker in &markers {
+        for marker in markers {
             let Some(hash) = marker.file_stem().and_then(|name| name.to_str()?.parse().ok()) else { continue };
             if self.check(&hash).is_ok() {
                 whole.push(hash);
@@ -179,10 +174,9 @@ mod tests {
         let open = || BlobStore::open(dir.path(), StoreLimits::default(), Vec::new()).unwrap();
         let store = open();
         let hashes = [1, 2, 3, 4].map(|byte| put(&store, byte, true));
-        // As 0.5.0 leaves it.
-        let old_marker = dir.path().join(OLD_MARKERS_DIR).join(hashes[1].to_string());
-        fs::create_dir(old_marker.with_file_name("")).unwrap();
-        fs::rename(store.marker(&hashes[1]), &old_marker).unwrap();
+        // The migration of a data directory puts markers at this path.
+        let name = hashes[1].to_string();
+        assert!(dir.path().join(format!("objects/{}/{name}.unsynced", &name[..2])).exists());
 
         fs::write(store.path(&hashes[1]), "").unwrap();
         fs::write(store.path(&hashes[2]), vec![0; 3 * GROUP_BYTES]).unwrap();
@@ -191,7 +185,7 @@ mod tests {
 
         let store = open();
         assert_eq!(hashes.map(|hash| store.has(&hash)), [true, false, false, false]);
-        assert!(!old_marker.exists() && hashes.iter().all(|hash| !store.marker(hash).exists()));
+        assert!(hashes.iter().all(|hash| !store.marker(hash).exists()));
     }
 
     #[test]
