@@ -6,13 +6,15 @@
 mod disk;
 mod homeward;
 mod repositories;
+mod stored_forms;
 mod update;
 mod view;
 
 pub use disk::read_json;
 pub use homeward::{HomewardReport, bring_home};
+pub use stored_forms::keeps_home;
 pub use update::{FolderUpdate, find_conflicts, provide_links};
-pub use view::{close_view, flatten, keeps_home, make_part, open_view, provide_home, unflatten};
+pub use view::{close_view, flatten, make_part, open_view, provide_home, unflatten};
 
 use crate::system;
 use rc_node_base::file_details::BytePath;
@@ -91,12 +93,8 @@ struct FolderRecord {
     written: BTreeSet<FolderPath>,
     /// The links to the command's other inputs.
     links: BTreeSet<FolderPath>,
-    /// A release after 0.4.0 has made the folder.
-    hides_old_path: bool,
-    /// A release after 0.5.0 has taken in changes of the user.
-    keeps_home: bool,
-    /// The files that commands of 0.4.0 have put beside the folder are in it now.
-    is_gathered: bool,
+    #[serde(flatten)]
+    form: stored_forms::FolderForm,
 }
 
 /// The program's files that were brought to one directory of the user: for each, the version that was sent, and the one

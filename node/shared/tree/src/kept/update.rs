@@ -81,7 +81,9 @@ impl FolderRecord {
             record = Self::default();
         }
 
-        record.hides_old_path |= record.trees.is_empty();
+        if record.trees.is_empty() {
+            record.form.note_creation();
+        }
         super::close_view(volume)?;
         let mut links = record.links.iter().filter(|link| top.join(&link.0).is_symlink());
         links.try_for_each(|link| disk::remove(&top, &link.0))?;
@@ -237,7 +239,7 @@ impl FolderUpdate {
             return unpacked.map(|()| update);
         }
 
-        record.keeps_home = true;
+        record.form.note_update();
         record.trees.retain(|known| *known != id);
         record.trees.push(id);
         record.trees.drain(..record.trees.len().saturating_sub(TREES_MAX));

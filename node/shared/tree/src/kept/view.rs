@@ -2,8 +2,9 @@
 //! [`HOME_DIR`] if the home has a file. No process may use the volume meanwhile. All functions block.
 
 use super::disk::{self, is_directory, unwritten};
+use super::stored_forms::open_gathered;
 use super::update::unpack_where;
-use super::{FILES_DIR, FolderRecord, HOME_DIR, RECORD_FILE};
+use super::{FILES_DIR, HOME_DIR, RECORD_FILE};
 use crate::error::{TreeError, TreeFailure};
 use crate::system;
 use crate::{BlobSource, EntryKind, TreeListing, UnpackOptions};
@@ -12,7 +13,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-fn exists(path: &Path) -> bool {
+pub(super) fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
@@ -20,8 +21,8 @@ fn names_in(dir: &Path) -> io::Result<Vec<OsString>> {
     fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect()
 }
 
-/// The entries that a command of 0.4.0 has put beside the folder.
-fn strays(volume: &Path) -> io::Result<Vec<OsString>> {
+/// The entries beside the folder that are not the node's.
+pub(super) fn strays(volume: &Path) -> io::Result<Vec<OsString>> {
     let is_stray = |name: &OsString| [FILES_DIR, HOME_DIR, RECORD_FILE].iter().all(|own| name != own);
     Ok(names_in(volume)?.into_iter().filter(is_stray).collect())
 }
@@ -43,14 +44,14 @@ pub(super) fn has_home(volume: &Path) -> bool {
 /// Prepares the folder of a volume for a command that does not keep it; `None` if there is none. Returns the entries of
 /// the volume that the command finds in the folder, too.
 ///
-/// 0.4.0 showed the folder as [`FILES_DIR`]. That path leads to it as well if the command `names_old_path`, or if 0.4.0 has
-/// made the folder. Otherwise each backup would have all files twice.
+/// The path [`FILES_DIR`] leads to the folder as well, but only for a command that `names_inner_path` or may know it.
+/// Otherwise each backup would have all files twice.
 ///
 /// # Errors
 /// The disk fails.
 pub fn open_view(
     volume: &Path,
-    names_old_path: bool,
+    names_inner_path: bool,
     owner: Option<(u32, u32)>,
 ) -> Result<Option<Vec<&'static str>>, TreeError> {
     let top = volume.join(FILES_DIR);
@@ -58,17 +59,8 @@ pub fn open_view(
         return Ok(None);
     }
 
-    let mut record = FolderRecord::open(volume, owner)?;
-    if !std::mem::replace(&mut record.is_gathered, true) {
-        for name in strays(volume).map_err(TreeError::read(volume))? {
-            let place = top.join(&name);
-            let place = if exists(&place) { place.with_added_extension("rc-node-beside") } else { place };
-            fs::rename(volume.join(name), &place).map_err(unwritten(&place))?;
-        }
-        record.save(volume, owner)?;
-    }
-
-    let shown = [(HOME_DIR, has_home(volume)), (FILES_DIR, names_old_path || !record.hides_old_path)];
+    let record = open_gathered(volume, owner)?;
+    let shown = [(HOME_DIR, has_home(volume)), (FILES_DIR, names_inner_path || record.form.is_known_by_inner_path())];
     Ok(Some(shown.into_iter().filter(|(name, is)| *is && !exists(&top.join(name))).map(|(name, _)| name).collect()))
 }
 
@@ -84,8 +76,8 @@ pub fn close_view(volume: &Path) -> Result<(), TreeError> {
 ///
 /// # Errors
 /// The disk fails.
-pub fn flatten(copy: &Path, names_old_path: bool, owner: Option<(u32, u32)>) -> Result<u64, TreeError> {
-    let Some(shown) = open_view(copy, names_old_path, owner)? else { return Ok(1) };
+pub fn flatten(copy: &Path, names_inner_path: bool, owner: Option<(u32, u32)>) -> Result<u64, TreeError> {
+    let Some(shown) = open_view(copy, names_inner_path, owner)? else { return Ok(1) };
     let top = copy.join(FILES_DIR);
     let rearrange = || {
         let hidden_home = (!shown.contains(&HOME_DIR)).then(|| HOME_DIR.into());
@@ -148,16 +140,6 @@ pub async fn unflatten<S: BlobSource>(
         disk::remove_all(&home).and_then(|()| fs::rename(top.join(HOME_DIR), &home)).map_err(unwritten(&home))?;
     }
     Ok(())
-}
-
-/// Whether a folder's program keeps its home. 0.4.0 gave it a fresh one each time, on which the program may rely. That goes
-/// on until the user sends another version of the folder, unless a later release has left files in the home.
-///
-/// # Errors
-/// The disk fails.
-pub fn keeps_home(volume: &Path) -> Result<bool, TreeError> {
-    let record: FolderRecord = disk::read_json(&volume.join(RECORD_FILE))?.unwrap_or_default();
-    Ok(record.keeps_home || record.hides_old_path || has_home(volume))
 }
 
 /// Makes the home directory of a folder's program, with links to these `secrets` below `work`. A folder that comes from a

@@ -69,9 +69,9 @@ impl CommandHandler {
 
         let copied = ctx.cancel_token().run_until_cancelled(Box::pin(volumes.copy_files(&wanted.name, &dir))).await;
         let copy = copied.ok_or_else(TaskError::stopped)?.map_err(|cause| unprovided(&wanted.name, &cause))?;
-        let names_old_path = names_old_path(payload, &inputs);
+        let names_inner_path = names_inner_path(payload, &inputs);
         let owner = inputs.user.map(|user| (user.uid, user.gid));
-        let flattened = tokio::task::spawn_blocking(move || flatten(&dir, names_old_path, owner)).await;
+        let flattened = tokio::task::spawn_blocking(move || flatten(&dir, names_inner_path, owner)).await;
         let names =
             flattened.map_err(|_| TaskError::stopped())?.map_err(|it| unprovided(&wanted.name, &it.to_string()))?;
         if let Some(age) = copy.age.map(show_estimate) {
@@ -137,11 +137,11 @@ impl CommandHandler {
         let dir = lease.dir().to_owned();
         let mut site = VolumeSite { seen: self.shelter.read_seen(&dir), dir, is_mounted, hidden: Vec::new() };
         let named = wanted.clone();
-        let names_old_path = !keeps_folder && names_old_path(payload, &inputs);
+        let names_inner_path = !keeps_folder && names_inner_path(payload, &inputs);
         let place = move || {
             let parts = match keeps_folder {
                 true => site.place_folder(&mut inputs)?,
-                false => site.place_parts(&mut inputs, &named, names_old_path)?,
+                false => site.place_parts(&mut inputs, &named, names_inner_path)?,
             };
             Ok((inputs, site, parts))
         };
@@ -171,8 +171,9 @@ impl CommandHandler {
     }
 }
 
-/// Whether a command, or a file that it names, has the path at which 0.4.0 showed a kept folder.
-fn names_old_path(payload: &CheckedCommand, inputs: &WorkDirSnapshot) -> bool {
+/// Whether a command, or a file that it names, has the path of a kept folder inside its volume. Stored schedules
+/// may have it.
+fn names_inner_path(payload: &CheckedCommand, inputs: &WorkDirSnapshot) -> bool {
     let words = possible_file_names(&payload.argv).map(str::to_owned);
     let scripts = input_texts(inputs, &words.collect());
     let mut texts = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value)).chain(&scripts);

@@ -57,10 +57,10 @@ impl VolumeSite {
         &mut self,
         inputs: &mut WorkDirSnapshot,
         wanted: &VolumeUse,
-        names_old_path: bool,
+        names_inner_path: bool,
     ) -> io::Result<Vec<VolumePart>> {
         let owner = inputs.user.map(|user| (user.uid, user.gid));
-        let view = open_view(&self.dir, names_old_path, owner).map_err(io::Error::other)?;
+        let view = open_view(&self.dir, names_inner_path, owner).map_err(io::Error::other)?;
         let top = Path::new(if view.is_some() { FILES_DIR } else { "" });
         let part = |(inner, place): (&Path, &Path)| VolumePart {
             inner: top.iter().chain(inner).collect(),
