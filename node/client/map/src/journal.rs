@@ -8,6 +8,7 @@
 
 mod changed;
 mod entry;
+mod stored_forms;
 mod undone;
 mod watched;
 
@@ -29,12 +30,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use stored_forms::{DoneDigests, may_be_lost_without_date};
 use undone::UndoneResults;
 
 /// Journals of `map` that nobody has continued for this long are deleted. The journals of `watch` stay.
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
-/// Older versions write this line before the first file of a run that began anew, and a digest for each file.
-const OLD_ANEW: &[u8] = b"-";
 /// The [number](ResultOwner::number) for any command of an earlier run. The commands of this run count from 1.
 const EARLIER_COMMAND: u64 = 0;
 
@@ -132,8 +132,8 @@ pub struct MapJournal {
     /// The directories and data that the journal describes, by their ids. The value says how the input has changed since,
     /// and is `None` if it has not.
     inputs: HashMap<String, Option<String>>,
-    /// The files that an older version has done, by [`ShortHash::old_key`].
-    old: HashSet<ShortHash>,
+    /// The files that are done, but have no entries.
+    digests: DoneDigests,
     /// The additions that commands have made to shared results, such as a log, before their run was interrupted.
     additions: Vec<SharedResultAddition>,
     /// The new files of such commands: the content hash by the path hash.
@@ -167,7 +167,7 @@ impl MapJournal {
             groups: HashMap::new(),
             removed: HashSet::new(),
             inputs: HashMap::new(),
-            old: HashSet::new(),
+            digests: DoneDigests::default(),
             mark: SyncMark(run, 0),
             confirmed: HashMap::new(),
             deleted: HashSet::new(),
@@ -257,11 +257,10 @@ impl MapJournal {
             None if let Ok(AnnouncedFiles { of, new }) = serde_json::from_slice(line) => {
                 announced.entry(of).or_insert_with(Vec::new).extend(new);
             }
-            None if line == OLD_ANEW => self.old.clear(),
             None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
                 self.confirmed.insert(run, count);
             }
-            None => self.old.extend(ShortHash::of_hex(line)),
+            None => self.digests.read_line(line),
         })?;
 
         self.unfinished = announced.into_values().flatten().collect();
@@ -413,12 +412,12 @@ impl MapJournal {
     /// Whether an unconfirmed result differs from what was written, although nobody has edited it since `noted_at`.
     fn is_lost(&self, path: &BytePath, noted_at: Option<u128>) -> bool {
         let path = self.full(path);
-        let may_be_lost = match (path.metadata(), noted_at) {
-            // Versions up to 0.2.0 wrote no `noted_at`. They also synced nothing, so a power cut left empty files.
-            (Ok(metadata), None) => metadata.len() == 0,
+        let may_be_lost = match noted_at {
             // A file with a later date than the entry was edited, and not lost.
-            (Ok(metadata), Some(_)) => metadata.modified().ok().and_then(milliseconds) <= noted_at,
-            (Err(_), _) => noted_at.is_some(),
+            Some(_) => {
+                path.metadata().ok().is_none_or(|metadata| metadata.modified().ok().and_then(milliseconds) <= noted_at)
+            }
+            None => may_be_lost_without_date(&path),
         };
         may_be_lost && self.owner(ShortHash::of_path(&path)).map(|owner| owner.stamp) != ShortHash::stamp_at(&path)
     }
@@ -469,12 +468,12 @@ impl MapJournal {
     /// The number of files that earlier runs have done.
     pub fn earlier(&self) -> usize {
         self.files.values().filter(|known| matches!(known.verdict, JournalVerdict::Done { .. })).count()
-            + self.old.len()
+            + self.digests.count()
     }
 
     /// Whether it has no file at all.
     pub fn is_empty(&self) -> bool {
-        self.files.is_empty() && self.old.is_empty()
+        self.files.is_empty() && self.digests.count() == 0
     }
 
     /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
@@ -525,9 +524,9 @@ impl MapJournal {
         (known.content? == content_hash(path)?).then_some(known)
     }
 
-    /// Whether an older version has done a file.
-    pub fn was_done_by_older(&self, typed: &OsStr, metadata: &Metadata) -> bool {
-        self.old.contains(&ShortHash::old_key(typed, metadata))
+    /// Whether a file is done although it has no entry. `typed` is its name as the user typed it.
+    pub fn is_done_without_entry(&self, typed: &OsStr, metadata: &Metadata) -> bool {
+        self.digests.contains(typed, metadata)
     }
 
     /// The last writer of the result with this path.

@@ -286,8 +286,7 @@ fn plan_file(
     let mut bytes = 0;
     match metadata {
         Some(Ok(metadata)) => {
-            // An older version of rc-node has recorded its files under other keys, which `find_record` does not see.
-            if resumes && would_run && journal.was_done_by_older(&name, &metadata) {
+            if resumes && would_run && journal.is_done_without_entry(&name, &metadata) {
                 plan = FilePlan::Skip;
             } else {
                 bytes = metadata.len();

@@ -1,9 +1,9 @@
 //! Recognises the files that a command has changed in place, after they or their folders were renamed. The journal cannot:
 //! it knows files by their paths, and belongs to one current directory.
 
+use super::MapJournal;
 use super::entry::json_line;
-use super::undone::UndoneResults;
-use super::{JournalEntry, MapJournal};
+use super::stored_forms::changed_in_place;
 use rc_node_base::file_details::BytePath;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::MapError;
@@ -110,29 +110,16 @@ impl ChangedFiles {
         Ok(same_stamp.into_iter().flatten().any(|other| is_same_file(path, other)))
     }
 
-    /// Fills the list from the journal, because versions up to 0.3.0 wrote no list.
+    /// Fills an empty list from the journal.
     fn import_journal(&mut self, journal: &MapJournal) -> Result<(), MapError> {
-        let undone = UndoneResults::read(&journal.path)?;
-        MapJournal::read(&journal.path, |line| {
-            let Some(entry) = JournalEntry::of_line(line) else { return };
-            if undone.has(&entry, &journal.here) {
-                return;
-            }
-
-            for file in &entry.wrote {
-                if entry.members().any(|member| member.content == Some(file.content)) {
-                    let path = BytePath(path_bytes(&journal.full(&file.path)));
-                    // The line stays in memory if it cannot be written.
-                    drop(self.append(ChangedFile {
-                        path,
-                        content: file.content,
-                        before: None,
-                        // The journal has no lengths, so the stamp serves as both marks.
-                        marks: [file.stamp; 2],
-                    }));
-                }
-            }
-        })
+        for file in changed_in_place(journal)? {
+            let path = BytePath(path_bytes(&journal.full(&file.path)));
+            // The journal has no lengths, so the stamp serves as both marks.
+            let line = ChangedFile { path, content: file.content, before: None, marks: [file.stamp; 2] };
+            // The line stays in memory if it cannot be written.
+            drop(self.append(line));
+        }
+        Ok(())
     }
 
     /// If other command lines have changed a listed file further, lists their results, too. Otherwise two nightly jobs

@@ -76,7 +76,7 @@ fn journals_of_older_versions_are_continued() {
     // Length, date in nanoseconds, and name.
     let key = blake3::hash(&[&1_u64.to_le_bytes()[..], &1_000_000_000_u128.to_le_bytes(), b"a"].concat());
     fs::write(dir.open().path, format!("\n-\n{}\n", &key.to_hex()[..32])).unwrap();
-    let was_done = |name: &str| dir.open().was_done_by_older(name.as_ref(), &dir.path(name).metadata().unwrap());
+    let was_done = |name: &str| dir.open().is_done_without_entry(name.as_ref(), &dir.path(name).metadata().unwrap());
     assert_eq!(["a", "b"].map(was_done), [true, false]);
     let watch = dir.watch(&["a", "b"]).unwrap();
     let is_new =

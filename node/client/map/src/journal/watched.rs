@@ -1,5 +1,6 @@
 //! Opens the journal of a watched directory.
 
+use super::stored_forms::{DoneDigests, digests_of_watch};
 use super::{FileState, JournalEntry, JournalVerdict, MapJournal, MissingResults};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_client::ShortHash;
@@ -30,12 +31,8 @@ impl MapJournal {
         let mut journal = Self::at(&data_dir.join("watch"), &identity, here, settings)?;
         let is_first = !journal.path.exists();
         if is_first {
-            // Older versions keep the journal of `watch` with the journals of `map`.
-            let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
-            older.load(MissingResults::Ignore)?;
-            // Older versions write only digests. A journal with entries in `files` belongs to a `map`, and is not continued.
-            let continues = older.path.exists() && older.files.is_empty();
-            journal.write_first_entries(typed, dir, found(), continues.then_some(&older))?;
+            let done = digests_of_watch(data_dir, words, here)?;
+            journal.write_first_entries(typed, dir, found(), done.as_ref())?;
         }
 
         if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
@@ -58,27 +55,25 @@ impl MapJournal {
         Ok(journal)
     }
 
-    /// Notes the files at the top of `dir` as not new. If the journal of an `older` version is continued, notes only the
-    /// files that it has done.
+    /// Notes the files at the top of `dir` as not new. If an earlier `watch` is continued, notes only the files that
+    /// it has `done`.
     fn write_first_entries(
         &mut self,
         typed: &Path,
         dir: &Path,
         found: Vec<(PathBuf, ShortHash)>,
-        older: Option<&Self>,
+        done: Option<&DoneDigests>,
     ) -> Result<(), MapError> {
         let mut lines = Vec::new();
         for (file, stamp) in found.into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
             let path = dir.join(&file);
-            if let Some(older) = older
-                && !path
-                    .metadata()
-                    .is_ok_and(|metadata| older.was_done_by_older(typed.join(&file).as_os_str(), &metadata))
+            if let Some(done) = done
+                && !path.metadata().is_ok_and(|metadata| done.contains(typed.join(&file).as_os_str(), &metadata))
             {
                 continue;
             }
 
-            let state = if older.is_some() { FileState::Done } else { FileState::Found };
+            let state = if done.is_some() { FileState::Done } else { FileState::Found };
             let entry = JournalEntry::of_real_path(&path, Some(stamp), state);
             lines.append(&mut entry.line());
             self.note_file(&entry, JournalVerdict::DONE);
