@@ -6,6 +6,7 @@ pub mod attempt_settings;
 pub(crate) mod attempt_variables;
 pub mod blob_staging;
 pub mod conversion;
+pub(crate) mod definition;
 pub(crate) mod fetch_ahead;
 pub mod local_attempts;
 pub(crate) mod long_runs;

@@ -92,15 +92,14 @@ impl<N: NodeApi> HealthOperations<'_, N> {
 
     async fn troubles_of(&self, topic: TroubleTopic) -> Result<Vec<TroubleView>, ApiProblem> {
         Ok(match topic {
-            TroubleTopic::Schedules => ScheduleOperations::new(self.cluster)
-                .list_schedules()
-                .await?
-                .iter()
-                .filter_map(health::of_schedule)
-                .collect(),
+            TroubleTopic::Schedules => {
+                let of = |schedule: &_| [health::of_schedule(schedule), health::of_outdated_schedule(schedule)];
+                ScheduleOperations::new(self.cluster).list_schedules().await?.iter().flat_map(of).flatten().collect()
+            }
             TroubleTopic::Services => {
-                let of = |service: &_| health::of_service(service).into_iter().chain(health::of_service_files(service));
-                ServiceOperations::new(self.cluster).list_services().await?.iter().flat_map(of).collect()
+                let checks = [health::of_service, health::of_service_files, health::of_outdated_service];
+                let of = |service: &_| checks.map(|check| check(service));
+                ServiceOperations::new(self.cluster).list_services().await?.iter().flat_map(of).flatten().collect()
             }
             TroubleTopic::Volumes => {
                 VolumeOperations::new(self.cluster).known_volumes().await.iter().flat_map(health::of_volume).collect()

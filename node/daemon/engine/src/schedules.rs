@@ -28,13 +28,14 @@ use rc_node_model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleSpec
 use rc_node_model::conventions::SECONDS_MAX;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::schedule::{DueTimes, canonical, own_zone};
+use rc_node_model::stored_forms::DefinitionForm;
 use rc_node_model::task::request::quantities::with_numbers;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 use rc_scheduler::schedule::{Missed, Overlap, ScheduleEdit};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use runs::{SeenRun, make_way, seen_runs, with_ends};
 use trouble::ScheduleHealth;
-use work::{CheckedWork, check, devices, first_release_to_submit, submit};
+use work::{CheckedWork, check, devices, submit};
 
 /// Due times that an answer lists.
 const NEXT_SHOWN: usize = 5;
@@ -101,7 +102,7 @@ impl<N: NodeApi> ScheduleOperations<'_, N> {
             late_ms: request.late.map(late_ms).transpose()?,
             first_ms: times.next(now_ms),
             added_by: Some(self.cluster.node().status().await?.name),
-            before_0_3: false,
+            form: DefinitionForm::default(),
         };
 
         VolumeOperations::new(self.cluster)
@@ -201,23 +202,6 @@ impl<N: NodeApi> ScheduleOperations<'_, N> {
         Ok(ScheduleRevision { what: schedule.metadata.what, work, blobs: schedule.blobs })
     }
 
-    /// Adds the mark that 0.3.0 has left out, without which older members refuse or misread the runs of a schedule.
-    async fn complete_mark(&self, seen: &ScheduleEntry, work: &ScheduledWork) -> Result<(), ApiProblem> {
-        let needs = first_release_to_submit(&seen.name, work)?;
-        let is_settled = seen.metadata.meaning().is_some() || seen.metadata.zone.ends_with(needs.schedule_mark());
-        // Stored again by a member, the schedule of a guest would get a member's rights.
-        if is_settled || self.cluster.is_of_guest(Some(seen.stored_as)).await? {
-            return Ok(());
-        }
-
-        let (schedule, stamps) = self.edit_schedule(&seen.name, EntryEdit::Merge).await?;
-        if schedule.stored_as == seen.stored_as {
-            let zone = format!("{}{}", schedule.metadata.zone_name(), needs.schedule_mark());
-            self.store_again(&schedule, &ScheduleSpec { zone, ..schedule.metadata.clone() }, stamps).await?;
-        }
-        Ok(())
-    }
-
     async fn store_again(
         &self,
         schedule: &ScheduleEntry,
@@ -302,8 +286,8 @@ impl<N: NodeApi> ScheduleOperations<'_, N> {
     }
 }
 
-/// The request with its quantities as numbers, because older devices read the stored work, too. [`check`] reports
-/// quantities that are not valid.
+/// The request with its quantities as numbers, which is their stored form. [`check`] reports quantities that are not
+/// valid.
 fn portable(request: NewSchedule) -> Result<NewSchedule, InvalidRequest> {
     match serde_json::to_string(&request).ok().and_then(|json| with_numbers(&json).ok().flatten()) {
         Some(rewritten) => parse_json(rewritten.as_bytes()),
@@ -409,6 +393,7 @@ async fn view<N: NodeApi>(
         added_by: spec.added_by.clone(),
         added_at,
         trouble,
+        outdated: spec.form.is_outdated(),
         runs: spec.what.clone(),
         next: next.into_iter().map(rfc3339).collect(),
         last,

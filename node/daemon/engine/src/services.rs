@@ -29,6 +29,7 @@ use rc_node_model::capabilities::CONNECT_CAPABILITY;
 use rc_node_model::catalog::{CatalogEntry, NewEntry};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::{ReplicaTemplate, ServeOptions, ServiceKind, ServiceSpec, checked_name};
+use rc_node_model::stored_forms::{DefinitionForm, options_of_earlier_revision};
 use rc_scheduler::PAYLOAD_BYTES_MAX;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 use rc_scheduler::service::ReplicaId;
@@ -112,24 +113,20 @@ impl<N: NodeApi> ServiceOperations<'_, N> {
         let revision = stamps.revision;
         let watched = template::is_watched(&request.task).then_some(revision);
         let (replicas, replicas_max) = replicas;
-        let spec = ServiceSpec { version, revision, replicas, replicas_max, what, options, watched, before_0_3: false };
+        let form = DefinitionForm::default();
+        let spec = ServiceSpec { version, revision, replicas, replicas_max, what, options, watched, form };
         self.store_service(&name, (spec, stamps), &template, before).await
     }
 
-    /// Leaves out `image_defaults` if the request only repeats a revision that lacks them, so that nothing restarts.
+    /// Keeps the options of the stored revision if the request only repeats that revision, so that nothing restarts.
     async fn options_to_store(
         &self,
         name: &str,
         request: &ServiceRequest,
         options: ServeOptions,
     ) -> Result<ServeOptions, ApiProblem> {
-        if !options.image_defaults {
-            return Ok(options);
-        }
-
-        let earlier = ServeOptions { image_defaults: false, ..options.clone() };
         if let Ok(stored) = self.service_named(name).await
-            && !stored.metadata.options.image_defaults
+            && let Some(earlier) = options_of_earlier_revision(&options, &stored.metadata.options)
         {
             let (repeated, _) = template::of(self.cluster, name, request, &earlier).await?;
             if self.cluster.catalog().payload(&stored).await.is_ok_and(|template| template == repeated) {
@@ -155,7 +152,7 @@ impl<N: NodeApi> ServiceOperations<'_, N> {
     pub(crate) async fn revert_service(
         &self,
         name: &str,
-        ServiceRevision { what, options, before_0_3, template }: ServiceRevision,
+        ServiceRevision { what, options, form, template }: ServiceRevision,
         files: impl Future<Output = Result<(), ApiProblem>>,
     ) -> Result<(), ApiProblem> {
         let replicas = self.service_named(name).await?.metadata.replicas;
@@ -176,8 +173,7 @@ impl<N: NodeApi> ServiceOperations<'_, N> {
         let (before, stamps) = self.edit_service(name, EntryEdit::DefineAndSet).await?;
         let version = next_version(Some(&before)).max(stamps.defined);
         let revision = stamps.revision;
-        let spec =
-            ServiceSpec { version, revision, replicas, replicas_max: None, what, options, watched: None, before_0_3 };
+        let spec = ServiceSpec { version, revision, replicas, replicas_max: None, what, options, watched: None, form };
         let replaced = before.versions().map(|it| it.stored_as).collect();
         self.store_service(name, (spec, stamps), &template, None).await?;
         self.cluster.catalog().remove_versions(replaced).await
@@ -304,8 +300,7 @@ fn checked_count((least, most): ReplicaCount) -> Result<ReplicaCount, InvalidReq
     Err(InvalidRequest::new("replicas", why))
 }
 
-/// The version after those of a service. A change that keeps the command takes no later one, so that earlier releases
-/// prefer a new command from the other side of a split.
+/// The version after those of a service.
 fn next_version(before: Option<&ServiceEntry>) -> u64 {
     before
         .into_iter()

@@ -1,7 +1,6 @@
 //! Knows which programs the commands of this device can start, and asks other devices for theirs.
 //!
 //! There are two questions: which of some names a device has, and its whole list together with that of its user's shell.
-//! Older versions close the stream.
 
 mod modules;
 mod paths;
@@ -214,8 +213,7 @@ impl ProgramSurvey {
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
     }
 
-    /// Whether the user of any device has a program at this path, which is absolute or starts with `~/`. An older device
-    /// denies that.
+    /// Whether the user of any device has a program at this path, which is absolute or starts with `~/`.
     pub(crate) async fn has_user_path(&self, device: DeviceId, path: &str) -> bool {
         let name = paths::name_for(path);
         if self.device() == Some(device) {
@@ -293,8 +291,7 @@ impl ProgramSurvey {
 
     /// The names that each of these other devices says that it lacks.
     async fn missing_on(&self, others: &[DeviceId], mut names: Vec<String>, patience: Duration) -> Vec<String> {
-        // A device before 0.6.0 denies every module, and the bare prefix, too.
-        let asked = &[&names[..], &[MODULE_PREFIX.to_owned()]].concat();
+        let asked = &names.clone();
         let ask = |device: DeviceId| async move {
             let answer = PROTOCOL.ask::<_, Vec<String>>(self.network_to(device)?, device, asked);
             let found = tokio::time::timeout(patience, answer).await.ok()?.ok()?;
@@ -307,8 +304,7 @@ impl ProgramSurvey {
             && let Some(answer) = open.next().await
         {
             let Some(found) = answer else { return Vec::new() };
-            let knows_modules = found.iter().any(|name| name == MODULE_PREFIX);
-            names.retain(|name| !found.contains(name) && (knows_modules || !name.starts_with(MODULE_PREFIX)));
+            names.retain(|name| !found.contains(name));
         }
         names
     }
@@ -319,6 +315,7 @@ impl ProgramSurvey {
         let look = move || {
             let dirs = survey.places.get().map_or(&[][..], |places| &places.dirs);
             let mut found = modules::found(dirs, &names);
+            // A device may ask for the bare prefix, and believe the answers about modules only if that is found.
             found.extend(names.into_iter().filter(|name| name == MODULE_PREFIX || survey.has(name)));
             found
         };

@@ -73,7 +73,7 @@ impl TaskContext {
         let Some(blobs) = self.blobs().and_then(|blobs| blobs.repository()) else { return Ok(()) };
         let scope = &self.settings().scope;
 
-        // Members before 0.5.0 do not mark the tasks that they submit for a guest. No such task has a volume.
+        // A stored task that a member has submitted for a guest may lack the guest's mark. No such task has a volume.
         if scope.is_for_guest && scope.volume.is_none() && blobs.is_withheld(&hash) {
             let why =
                 format!("{hash} is the snapshot of a volume, and a guest may have asked for this task; use --volume");

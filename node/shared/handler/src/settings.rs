@@ -76,10 +76,8 @@ pub struct AttemptScope {
     pub warm: Option<(u32, String)>,
     /// A `map` waits for the results and syncs them itself. It ends with a power cut here, or may run the command again.
     pub has_transient_results: bool,
-    /// `checkpoint` is a directory, whatever its name, as in 0.2.0.
-    pub has_old_checkpoint: bool,
-    /// The work directory is `HOME` and `TMPDIR`, too, and `data` can be moved, as in 0.2.0.
-    pub has_old_layout: bool,
+    /// The work directory is `HOME` and `TMPDIR`, too, and `data` is a link in it, which can be moved.
+    pub has_single_directory: bool,
 }
 
 /// The commands with which a command shares its caches.
@@ -121,8 +119,6 @@ pub struct RerunOptions {
     pub has_room_for_kill: bool,
     /// Its submitter may print its output while it runs.
     pub is_streamed: bool,
-    /// Its submitter is older than 0.7.0, and prints the lines of each attempt if they differ.
-    pub has_older_client: bool,
     /// It is no part of a job, so a user who reads its output takes that for its result.
     pub is_single: bool,
     /// Its submitter has named the devices for it.

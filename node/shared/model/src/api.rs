@@ -65,7 +65,7 @@ pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub use command_line::{input, is_long, shorten};
 pub use event::EventView;
 pub use file_job::{FileJob, FileJobAccepted, FileJobRequest, UploadedFile};
-pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow, parse_stored_flow};
+pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow, parse_flow_with};
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
 pub use health::{BreakageView, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
 pub use job::{JobOverview, JobView, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView};

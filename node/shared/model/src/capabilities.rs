@@ -1,10 +1,10 @@
 //! The capabilities that each release has added. Most have a permission that a device lists by its version, and that no
-//! owner grants. A command with a field that older versions do not know requires that permission, so coordinators of all
-//! versions keep it away from older devices.
+//! owner grants. A command with a field that a device may not know requires that permission, so coordinators of all
+//! versions keep it away from that device. Stored tasks require these permissions, and the ids of tasks with a key depend
+//! on them, so a capability stays when every device has it.
 
 use crate::command::payload::CommandPayload;
 use crate::command::software_request::SoftwareRequest;
-use crate::compat::NodeRelease;
 use crate::task::request::TaskRequest;
 use crate::task_types::volume::VolumeUse;
 use crate::task_types::{checkpoint, places};
@@ -23,8 +23,7 @@ pub const SECRETS_CAPABILITY: &str = "secrets";
 /// The capability of a device that makes and restores checkpoints.
 pub const CHECKPOINT_CAPABILITY: &str = rc_scheduler::suspension::CHECKPOINT_CAPABILITY;
 
-/// The capability of a device that installs projects and builds for GPUs, and downloads with a login. It also
-/// stands for [the way in which 0.3.0 runs commands](crate::compat::difference_before_0_3).
+/// The capability of a device that installs projects and builds for GPUs, and downloads with a login.
 pub const PROJECTS_CAPABILITY: &str = "projects";
 
 /// The capability of a device that keeps the directories of `--cache`.
@@ -81,6 +80,29 @@ pub const PLACES_CAPABILITY: &str = "places";
 /// [permission of the architecture](crate::command::local_view::view_permission).
 pub const LOCAL_VIEW_CAPABILITY: &str = "local_view";
 
+/// A release that a member of the cluster may run, oldest first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeRelease {
+    /// 0.7.0, the oldest release that may be a member.
+    #[default]
+    V0_7,
+    /// 0.8.0.
+    V0_8,
+}
+
+impl NodeRelease {
+    const NEWEST_FIRST: [Self; 2] = [Self::V0_8, Self::V0_7];
+
+    /// Follows the zone of a schedule whose work needs this release. Earlier ones would refuse each run and count its
+    /// due time as done, but they leave a schedule with an unknown zone to the other devices.
+    pub const fn schedule_mark(self) -> &'static str {
+        match self {
+            Self::V0_7 => "",
+            Self::V0_8 => " (needs 0.8.0)",
+        }
+    }
+}
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -106,10 +128,11 @@ struct Capability {
     fields: &'static [&'static str],
 }
 
-/// A new field needs a new row: the rows of a released version never change.
+/// A new field needs a new row, with the first release that has it. The oldest release that may be a member stands for all
+/// before it.
 const CAPABILITIES: &[Capability] = {
     use CapabilityGuard::{Field, Rule, Unguarded};
-    use NodeRelease::{V0_2, V0_3, V0_4, V0_5, V0_6, V0_7};
+    use NodeRelease::V0_7;
     use SupportedSystems::{All, Unix};
     macro_rules! table {
         ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
@@ -117,36 +140,36 @@ const CAPABILITIES: &[Capability] = {
         };
     }
     table! {
-        V0_2 Unix Field(CHECKPOINT_CAPABILITY)     => "/payload/checkpoint" "/payload/checkpoint_every";
-        V0_2 All  Field(SECRETS_CAPABILITY)        => "/payload/secrets";
-        V0_2 Unix Field(TERMINAL_CAPABILITY)       => "/payload/terminal";
-        V0_2 All  Rule(Capacity::DATA_CAPABILITY)  => "/payload/data" "/payload/inline" "/payload/inline_out"
+        V0_7 Unix Field(CHECKPOINT_CAPABILITY)     => "/payload/checkpoint" "/payload/checkpoint_every";
+        V0_7 All  Field(SECRETS_CAPABILITY)        => "/payload/secrets";
+        V0_7 Unix Field(TERMINAL_CAPABILITY)       => "/payload/terminal";
+        V0_7 All  Rule(Capacity::DATA_CAPABILITY)  => "/payload/data" "/payload/inline" "/payload/inline_out"
                                                       "/payload/out_changed";
-        V0_2 All  Rule(SERVICES_CAPABILITY)        => ;
-        V0_2 All  Unguarded                        => "/payload/with" "/requirements/gpu_maker" "/files";
-        V0_3 Unix Field(CACHE_CAPABILITY)          => "/payload/cache";
-        V0_3 Unix Field(MAP_CAPABILITY)            => "/payload/map";
-        V0_3 Unix Field(VOLUME_CAPABILITY)         => "/payload/volume" "/payload/failover" "/payload/portable";
-        V0_3 All  Rule(Capacity::LANES_CAPABILITY) => ;
-        V0_3 All  Rule(PROJECTS_CAPABILITY)        => ;
-        V0_3 All  Unguarded                        => "/requirements/cores";
-        V0_4 All  Field(HERE_CAPABILITY)           => "/payload/here";
-        V0_4 All  Rule(PRIVATE_FILES_CAPABILITY)   => ;
-        V0_4 Unix Field(PIPES_CAPABILITY)          => "/payload/pipes";
-        V0_4 Unix Field(CONNECT_CAPABILITY)        => "/payload/connect";
-        V0_4 Unix Field(SNAPSHOT_CAPABILITY)       => "/payload/snapshot";
-        V0_4 Unix Field(BESIDE_CAPABILITY)         => "/payload/beside";
-        V0_4 Unix Rule(RESTORE_CAPABILITY)         => ;
-        V0_4 Unix Rule(STOP_TIMEOUT_CAPABILITY)    => ;
-        V0_4 All  Rule(COMPRESSION_CAPABILITY)     => ;
-        V0_5 Unix Rule(PACKAGES_CAPABILITY)        => ;
-        V0_5 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
-        V0_5 Unix Rule(PARTS_CAPABILITY)           => ;
-        V0_5 All  Rule(SCALING_CAPABILITY)         => ;
-        V0_6 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
-        V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
-        V0_6 Unix Rule(PLACES_CAPABILITY)          => ;
-        V0_6 All  Rule(SUSPENSION_CAPABILITY)      => ;
+        V0_7 All  Rule(SERVICES_CAPABILITY)        => ;
+        V0_7 All  Unguarded                        => "/payload/with" "/requirements/gpu_maker" "/files";
+        V0_7 Unix Field(CACHE_CAPABILITY)          => "/payload/cache";
+        V0_7 Unix Field(MAP_CAPABILITY)            => "/payload/map";
+        V0_7 Unix Field(VOLUME_CAPABILITY)         => "/payload/volume" "/payload/failover" "/payload/portable";
+        V0_7 All  Rule(Capacity::LANES_CAPABILITY) => ;
+        V0_7 All  Rule(PROJECTS_CAPABILITY)        => ;
+        V0_7 All  Unguarded                        => "/requirements/cores";
+        V0_7 All  Field(HERE_CAPABILITY)           => "/payload/here";
+        V0_7 All  Rule(PRIVATE_FILES_CAPABILITY)   => ;
+        V0_7 Unix Field(PIPES_CAPABILITY)          => "/payload/pipes";
+        V0_7 Unix Field(CONNECT_CAPABILITY)        => "/payload/connect";
+        V0_7 Unix Field(SNAPSHOT_CAPABILITY)       => "/payload/snapshot";
+        V0_7 Unix Field(BESIDE_CAPABILITY)         => "/payload/beside";
+        V0_7 Unix Rule(RESTORE_CAPABILITY)         => ;
+        V0_7 Unix Rule(STOP_TIMEOUT_CAPABILITY)    => ;
+        V0_7 All  Rule(COMPRESSION_CAPABILITY)     => ;
+        V0_7 Unix Rule(PACKAGES_CAPABILITY)        => ;
+        V0_7 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
+        V0_7 Unix Rule(PARTS_CAPABILITY)           => ;
+        V0_7 All  Rule(SCALING_CAPABILITY)         => ;
+        V0_7 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
+        V0_7 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
+        V0_7 Unix Rule(PLACES_CAPABILITY)          => ;
+        V0_7 All  Rule(SUSPENSION_CAPABILITY)      => ;
         V0_7 All  Rule(MOVING_CAPABILITY)          => ;
         V0_7 All  Rule(LOCAL_VIEW_CAPABILITY)      => ;
     }
@@ -177,33 +200,37 @@ pub fn own() -> impl Iterator<Item = &'static str> {
     supported.filter_map(Capability::permission)
 }
 
-/// The first release that knows all fields of a flow or a task as the user wrote it, and of the requests read from it.
-pub fn first_release_to_read(written: &RawValue, requests: &[TaskRequest]) -> NodeRelease {
-    let written = serde_json::from_str(written.get()).ok();
-    let requests = requests.iter().filter_map(|request| serde_json::to_value(request).ok());
-
-    let first_for = |document: Value| {
-        // Other task types may use the same names for something else.
-        let is_command = document["task_type"] == CommandPayload::TASK_TYPE;
-        let has = |field: &&str| (is_command || !field.starts_with("/payload/")) && document.pointer(field).is_some();
-        first_release_with(|row| row.fields.iter().any(has))
-    };
-    requests.chain(written).map(first_for).max().unwrap_or_default()
+/// The first release that can submit the work of a schedule. `written` is its flow or its task as the user wrote it,
+/// `requests` were read from that, and `tasks` were made from those.
+pub fn first_release_to_submit(written: &RawValue, requests: &[TaskRequest], tasks: &[NewTask]) -> NodeRelease {
+    first_release_in(CAPABILITIES, written, requests, tasks)
 }
 
-/// The first release that has all capabilities which these tasks require.
-pub fn first_release_to_run(tasks: &[NewTask]) -> NodeRelease {
+fn first_release_in(
+    table: &[Capability],
+    written: &RawValue,
+    requests: &[TaskRequest],
+    tasks: &[NewTask],
+) -> NodeRelease {
+    let requests = requests.iter().filter_map(|request| serde_json::to_value(request).ok());
+    let documents: Vec<Value> = requests.chain(serde_json::from_str(written.get()).ok()).collect();
+
+    let is_written = |field: &&str| documents.iter().any(|document| has_field(document, field));
     let is_required = |name| tasks.iter().any(|task| task.spec.required_permissions.contains(name));
-    first_release_with(|row| row.permission().is_some_and(is_required))
+    let used =
+        table.iter().filter(|row| row.fields.iter().any(is_written) || row.permission().is_some_and(is_required));
+    used.map(|row| row.since).max().unwrap_or_default()
+}
+
+fn has_field(document: &Value, field: &str) -> bool {
+    // Other task types may use the same names for something else.
+    let is_command = document["task_type"] == CommandPayload::TASK_TYPE;
+    (is_command || !field.starts_with("/payload/")) && document.pointer(field).is_some()
 }
 
 /// The name of a stored time zone. The mark of a later release stays, so this device leaves that schedule to others.
 pub(crate) fn without_schedule_mark(zone: &str) -> &str {
-    CAPABILITIES.iter().find_map(|row| zone.strip_suffix(row.since.schedule_mark())).unwrap_or(zone)
-}
-
-fn first_release_with(is_used: impl Fn(&Capability) -> bool) -> NodeRelease {
-    CAPABILITIES.iter().filter(|row| is_used(row)).map(|row| row.since).max().unwrap_or_default()
+    NodeRelease::NEWEST_FIRST.iter().find_map(|release| zone.strip_suffix(release.schedule_mark())).unwrap_or(zone)
 }
 
 /// Whether the payload of a command is a line or a script for a POSIX shell.
@@ -228,7 +255,7 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     if needs_data && mentions(payload, b"\"url\"") {
         let data = CommandPayload::decode(payload).data.read().unwrap_or_default();
         let mut urls = data.iter().filter_map(|entry| entry.url.as_deref());
-        required.extend(urls.any(crate::command::data_entry::has_later_parts).then_some(PROJECTS_CAPABILITY));
+        required.extend(urls.any(crate::command::data_entry::has_login_or_options).then_some(PROJECTS_CAPABILITY));
     }
 
     // An escape may spell a field's name in another way.
@@ -271,8 +298,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_field_since_the_first_release_with_schedules_has_a_row() {
-        // A place, its fields today, and those of 0.1.0+b447ad51, which never change.
+    fn every_added_field_has_a_row() {
+        // A place, its fields today, and those that it has always had.
         let places: [(&str, &[&str], &str); 7] = [
             (
                 "",
@@ -323,23 +350,36 @@ mod tests {
 
     #[test]
     fn the_mark_of_a_schedule_follows_from_its_newest_capability() {
+        let row = |guard, fields: &'static [&'static str]| Capability {
+            since: NodeRelease::V0_8,
+            systems: SupportedSystems::All,
+            guard,
+            fields,
+        };
+        let table = [
+            Capability {
+                since: NodeRelease::V0_7,
+                ..row(CapabilityGuard::Field(SECRETS_CAPABILITY), &["/payload/secrets"])
+            },
+            row(CapabilityGuard::Field(CACHE_CAPABILITY), &["/payload/cache"]),
+            row(CapabilityGuard::Rule(Capacity::LANES_CAPABILITY), &[]),
+            row(CapabilityGuard::Unguarded, &["/requirements/cores"]),
+        ];
+
         for (task_type, rest, mark) in [
             ("command", r#""payload": {"command": "ls"}"#, ""),
-            ("command", r#""payload": {"command": "ls", "with": ["jq"]}"#, " (with data)"),
-            ("command", r#""payload": {"command": "ls", "secrets": ["A"]}"#, " (with data)"),
-            ("command", r#""payload": {"command": "ls", "secrets": ["A"], "cache": ["a:b"]}"#, " (needs 0.3.0)"),
-            ("command", r#""payload": {"command": "ls", "volume": "a:b"}"#, " (needs 0.3.0)"),
-            ("echo", r#""payload": {"volume": 11}"#, ""),
-            ("echo", &format!(r#""labels": {{"{}": "1"}}"#, crate::conventions::LANE_LABEL), " (needs 0.3.0)"),
-            ("echo", r#""requirements": {"gpu_maker": "amd"}"#, " (with data)"),
-            ("echo", r#""requirements": {"cores": 1}"#, " (needs 0.3.0)"),
-            ("echo", r#""requirements": {"cores": null}"#, " (needs 0.3.0)"),
+            ("command", r#""payload": {"command": "ls", "secrets": ["A"]}"#, ""),
+            ("command", r#""payload": {"command": "ls", "secrets": ["A"], "cache": ["a:b"]}"#, " (needs 0.8.0)"),
+            ("echo", r#""payload": {"cache": 11}"#, ""),
+            ("echo", &format!(r#""labels": {{"{}": "1"}}"#, crate::conventions::LANE_LABEL), " (needs 0.8.0)"),
+            ("echo", r#""requirements": {"cores": 1}"#, " (needs 0.8.0)"),
+            ("echo", r#""requirements": {"cores": null}"#, " (needs 0.8.0)"),
         ] {
             let written = RawValue::from_string(format!(r#"{{"task_type": "{task_type}", {rest}}}"#)).unwrap();
             let request: TaskRequest = serde_json::from_str(written.get()).unwrap();
             let task = request.clone().into_task(&|name| Err(name.to_owned())).unwrap();
 
-            let first = first_release_to_read(&written, &[request]).max(first_release_to_run(&[task]));
+            let first = first_release_in(&table, &written, &[request], &[task]);
             assert_eq!(first.schedule_mark(), mark, "{rest}");
             assert_eq!(without_schedule_mark(&format!("UTC{mark}")), "UTC");
         }

@@ -6,6 +6,7 @@ mod schedule;
 mod stamps;
 
 pub use schedule::{DoneMark, ScheduleRun, ScheduleSpec, StoredScheduleLog};
+pub(crate) use stamps::has_stamps;
 pub use stamps::{removal_request, version_of};
 
 use crate::api::ScheduledWork;
@@ -113,14 +114,12 @@ pub trait CatalogKind {
         let extra = TaskMetadata::of(spec);
         // A kind without metadata has `()`, which is read from `null`.
         let mut metadata = extra.metadata.read_as().or_else(|| serde_json::from_str("null").ok())?;
-        if !stamps::has_stamps(extra) {
-            Self::note_before_0_3(&mut metadata);
-        }
+        Self::complete(&mut metadata, extra);
         Some(metadata)
     }
 
-    /// Notes that a release before 0.3.0 has stored a version, so that later versions of its definition say so, too.
-    fn note_before_0_3(_metadata: &mut Self::Metadata) {}
+    /// Brings metadata that was parsed from `extra` into [today's form](crate::stored_forms).
+    fn complete(_metadata: &mut Self::Metadata, _extra: TaskMetadata<'_>) {}
 
     /// Gives a version the setting of another one.
     fn take_setting(_metadata: &mut Self::Metadata, _from: &Self::Metadata) {}
@@ -174,8 +173,8 @@ impl CatalogKind for ScheduleKind {
     type Metadata = ScheduleSpec;
     type Payload = ScheduledWork;
 
-    fn note_before_0_3(metadata: &mut ScheduleSpec) {
-        metadata.before_0_3 = true;
+    fn complete(metadata: &mut ScheduleSpec, extra: TaskMetadata<'_>) {
+        crate::stored_forms::read_schedule(metadata, extra);
     }
 
     fn take_setting(metadata: &mut ScheduleSpec, from: &ScheduleSpec) {
@@ -353,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_stored_as_earlier_releases_read_them() {
+    fn entries_keep_their_stored_bytes() {
         let flow = RawValue::from_string(r#"{"tasks":{"b":{},"a":{}}}"#.to_owned()).unwrap();
         let template = NewEntry::<TemplateKind> { name: "pair", metadata: &(), payload: &flow, blobs: &[] };
         assert_eq!(stored(&template), [r#"{"name":"pair"}"#, flow.get()]);

@@ -82,7 +82,7 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
 }
 
 /// The blobs that a command reads and names. They are a part of its id, so those beside a placeholder count only for a task
-/// that older versions cannot have.
+/// that requires [`Capacity::DATA_CAPABILITY`].
 pub(crate) fn blobs_to_name(payload: &[u8]) -> Vec<BlobHash> {
     blobs_in("command", payload, || needs_data_capability("command", payload))
 }
@@ -146,7 +146,7 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
         return false;
     }
     let payload: serde_json::Value = serde_json::from_slice(payload).unwrap_or_default();
-    // Older versions refuse these fields whatever their values are.
+    // These fields count whatever their values are.
     let has_field = |entry: &serde_json::Value| {
         entry.get("directory").is_some() || entry.as_str().is_some_and(|text| text.ends_with(LIST_END))
     };

@@ -10,6 +10,7 @@ use crate::api::{
 };
 use crate::reasons::ReasonKind;
 use crate::states::DeviceState;
+use crate::stored_forms::OUTDATED_DEFINITION;
 use rc_node_base::units::show_size;
 use rc_scheduler::service::READY_WORDS;
 use rc_scheduler::shell_word;
@@ -192,6 +193,26 @@ pub fn of_service_files(ServiceView { name, unsaved_file, .. }: &ServiceView) ->
         ..trouble(TroubleKind::FilesWithoutVolume, TroubleSeverity::Note, name)
     };
     Some(files.saying(format!("the service {name} has files outside of a volume"), &cause, advice))
+}
+
+/// The note on a schedule whose commands follow other rules than when it was added.
+#[must_use]
+pub fn of_outdated_schedule(ScheduleView { name, outdated, .. }: &ScheduleView) -> Option<TroubleView> {
+    let advice = format!("check `rc-node schedule history {}`, then add the schedule again", shell_word(name));
+    outdated.then(|| outdated_definition("schedule", name, advice))
+}
+
+/// The same for a service.
+#[must_use]
+pub fn of_outdated_service(ServiceView { name, outdated, .. }: &ServiceView) -> Option<TroubleView> {
+    let advice = format!("check `rc-node serve show {name}`, then remove the service and add it again");
+    outdated.then(|| outdated_definition("service", name, advice))
+}
+
+fn outdated_definition(noun: &str, name: &str, advice: String) -> TroubleView {
+    let note = trouble(TroubleKind::DefinitionOutdated, TroubleSeverity::Note, name);
+    let title = format!("the {noun} {name} is outdated");
+    TroubleView { key: Some(noun.to_owned()), ..note }.saying(title, OUTDATED_DEFINITION, advice)
 }
 
 /// The advice on a device that hears no other one: a takeover there would set aside what the others write.

@@ -1,6 +1,6 @@
 //! Says which job a task belongs to. A job is one thing that a user has started: a single task, a batch, a flow or a `map`.
 //!
-//! The scheduler knows only tasks and batches, and the stored form of a task must stay readable for older devices. So a
+//! The scheduler knows only tasks and batches, and the stored form of a task must stay readable for every member. So a
 //! task carries its job in several places, and this module is their only reader. For example,
 //! `rc-node map --name films gzip a b c`, detached after the first file, stores these tasks:
 //!

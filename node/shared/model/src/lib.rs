@@ -31,6 +31,7 @@ pub mod schedule;
 pub mod serve;
 pub mod states;
 pub mod stats;
+pub mod stored_forms;
 pub mod target;
 pub mod task;
 pub mod task_types;

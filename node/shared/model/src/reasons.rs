@@ -98,7 +98,7 @@ impl From<ReasonKind> for CodedReason {
     }
 }
 
-/// The words of a coded reason, or else the text beside it, which is all that a node of an older release sends.
+/// The words of a coded reason, or else the text beside it.
 pub fn words_or<'a>(cause: Option<&'a CodedReason>, text: &'a str) -> &'a str {
     cause.map_or(text, CodedReason::text)
 }

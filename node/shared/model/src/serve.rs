@@ -4,6 +4,7 @@
 //! idempotency key, so every device that submits it makes the same task.
 
 use crate::catalog::CatalogKind;
+use crate::stored_forms::DefinitionForm;
 use crate::task::metadata::TaskMetadata;
 use crate::task::request::number::InvalidRequest;
 use data_encoding::BASE64;
@@ -52,8 +53,7 @@ pub struct ServeOptions {
     /// The port at which they do, if it is another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub publish_port: Option<u16>,
-    /// If its work directory is empty, it gets the directory and the `HOME` of its image. Revisions from before 0.6.0
-    /// lack this.
+    /// If its work directory is empty, it gets the directory and the `HOME` of its image.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub image_defaults: bool,
     /// Seconds for which another device must be better before a running replica moves there.
@@ -104,8 +104,8 @@ impl CatalogKind for ServiceKind {
     type Metadata = ServiceSpec;
     type Payload = ReplicaTemplate;
 
-    fn note_before_0_3(metadata: &mut ServiceSpec) {
-        metadata.before_0_3 = true;
+    fn complete(metadata: &mut ServiceSpec, extra: TaskMetadata<'_>) {
+        crate::stored_forms::read_service(metadata, extra);
     }
 
     fn take_setting(metadata: &mut ServiceSpec, from: &ServiceSpec) {
@@ -117,7 +117,7 @@ impl CatalogKind for ServiceKind {
 /// A service without its task.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ServiceSpec {
-    /// Orders the versions of a service for earlier releases. Only a new command sets it to the time of the change.
+    /// Orders the versions that have no stamps. Every device requires the field, so new versions have it, too.
     pub version: u64,
     /// When its replicas were last changed, in milliseconds since 1970; scaling does not change them.
     pub revision: u64,
@@ -133,9 +133,9 @@ pub struct ServiceSpec {
     /// The revision whose author waited for it at a terminal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watched: Option<u64>,
-    /// A release before 0.3.0 has defined it, so its commands keep the meaning that they had then.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub before_0_3: bool,
+    /// The rules by which it was defined.
+    #[serde(rename = "before_0_3", default, skip_serializing_if = "DefinitionForm::is_current")]
+    pub form: DefinitionForm,
 }
 
 impl ServiceSpec {
@@ -311,7 +311,7 @@ impl<'a> ReplicaNote<'a> {
         text
     }
 
-    /// Reads that text. An earlier version has only two words.
+    /// Reads that text.
     pub fn decode(text: &'a str) -> Option<Self> {
         let mut words = text.splitn(4, ' ');
         let word = words.next()?;

@@ -40,7 +40,7 @@ pub struct WalkOptions {
     pub is_exact: bool,
     /// Such an image also has the links that lead outside.
     pub keeps_all_links: bool,
-    /// Large files are cut into pieces, which versions before 0.3.0 cannot read.
+    /// Large files are cut into pieces.
     pub cuts_files: bool,
     /// The only names that go along from the directory itself, unless this is empty.
     pub only: Vec<std::ffi::OsString>,

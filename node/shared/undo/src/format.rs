@@ -141,7 +141,7 @@ pub(crate) struct OriginalPath {
     /// The file's id, if it had other names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) linked: Option<FileId>,
-    /// The file's inode, which tells the file itself from a copy of it. Releases up to 0.6.0 do not record it.
+    /// The file's inode, which tells the file itself from a copy of it. A stored run may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) inode: Option<u64>,
     /// The run has written into the file, so that those names have changed, too.

@@ -1,23 +1,20 @@
 //! Collects from the scheduler's view the settings that the handler of an attempt needs.
 //!
 //! A *guest* is a device of a certified cluster whose role is restricted, such as `submit-only`: `may_serve` is false for
-//! it. In this file, a *member* is any other device. Members submit some tasks on behalf of guests, and older versions
-//! do so without checking what the guest asks for. So several settings depend on the version of the task's acceptor.
+//! it. In this file, a *member* is any other device. Members submit some tasks on behalf of guests. So several
+//! settings depend on the [checks](GuestChecks) that the task's acceptor has made.
 
 use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
-use rc_node_model::capabilities::{
-    CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, LOCAL_VIEW_CAPABILITY, PROJECTS_CAPABILITY,
-    VOLUME_CAPABILITY,
-};
+use rc_node_model::capabilities::CACHE_CAPABILITY;
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, is_followed, keeps_files};
 use rc_node_model::job::JobRef;
+use rc_node_model::stored_forms::{DefinitionForm, GuestChecks};
 use rc_node_model::task::guest_mark::marked_guest;
 use rc_node_model::task::limits::SandboxOptions;
 use rc_node_model::task::metadata::TaskMetadata;
 use rc_node_model::task::privacy::is_private;
 use rc_node_model::task::warm::affinity_key;
-use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_store::blobs::TaskParties;
 use rc_scheduler::service::is_replica;
@@ -30,11 +27,11 @@ use rc_scheduler::{
 /// Limit on the other devices that a command asks for their programs.
 const OTHERS_MAX: usize = 8;
 
-/// The settings of an attempt that starts now. For `has_old_layout`, see [`AttemptScope::has_old_layout`].
+/// The settings of an attempt that starts now. `form` is that of its schedule or service.
 pub(crate) fn of(
     start: &StartAttempt,
     payload: &[u8],
-    has_old_layout: bool,
+    form: DefinitionForm,
     capacity: &Capacity,
     view: SchedulerView<'_>,
 ) -> AttemptSettings {
@@ -52,8 +49,7 @@ pub(crate) fn of(
         caches: cache_scope(start, view),
         warm: affinity_key(&start.spec, payload).and_then(|key| Some((key, warm_owner(start, view)?))),
         has_transient_results: has_transient_results(start, view),
-        has_old_checkpoint: has_old_checkpoint(start, payload),
-        has_old_layout,
+        has_single_directory: form.has_single_directory(),
     };
     AttemptSettings { scope, reruns: rerun_options(start, capacity, view), ..AttemptSettings::default() }
 }
@@ -108,11 +104,7 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
     // keys of a schedule's runs do not count, because they are not a user's.
     let has_users_key = spec.idempotency_key.is_some() && !JobRef::of(spec).is_scheduled();
 
-    // All devices since 0.7.0 have this capability.
-    let is_before_0_7 = |device: &DeviceRecord| !device.capacity.permissions.contains(LOCAL_VIEW_CAPABILITY);
-
     RerunOptions {
-        has_older_client: submitter.and_then(|id| view.device(id)).is_some_and(is_before_0_7),
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
         is_single: job.is_none(),
         has_named_devices: !spec.requirements.only_devices.is_empty(),
@@ -194,22 +186,13 @@ fn has_declined(record: Option<&FactRecord>, device: DeviceId) -> bool {
         .any(|(_, outcome)| outcome.cause().is_some_and(|cause| cause.fault() == DeviceFault::Unable))
 }
 
-/// Whether the task comes from 0.2.0, for which every checkpoint is a directory, and names a checkpoint that later
-/// releases would take for a file. A later release would have made such a task require [`VOLUME_CAPABILITY`], too.
-fn has_old_checkpoint(start: &StartAttempt, payload: &[u8]) -> bool {
-    let requires = |name| start.spec.required_permissions.contains(name);
-    // If the task uses the results of other tasks, `payload` has them filled in, and is no longer what was submitted.
-    let submitted = if start.inputs.is_empty() { payload } else { &start.payload[..] };
-    requires(CHECKPOINT_CAPABILITY) && !requires(VOLUME_CAPABILITY) && names_file(&CommandPayload::decode(submitted))
-}
-
 /// The device that has accepted the task from its submitter.
 fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
     Some(view.record(start.task)?.resolve().submitted?.by)
 }
 
-/// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any
-/// large batch unchecked, so its tasks may be a guest's. In a certified cluster, they therefore share no cache.
+/// The members share their caches, and each guest has its own. In a certified cluster, the unchecked task of a member may
+/// be a guest's, and therefore shares no cache.
 fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheScope> {
     if !start.spec.required_permissions.contains(CACHE_CAPABILITY) {
         return None;
@@ -218,7 +201,7 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheSco
     let device = acceptor(start, view)?;
     Some(if !view.members().may_serve(device) {
         CacheScope::Guest(device)
-    } else if checks_guests(view, device) || !view.members().is_certified() {
+    } else if guest_checks(view, device).of_volumes_and_caches || !view.members().is_certified() {
         CacheScope::Members
     } else {
         CacheScope::Nobody
@@ -226,17 +209,17 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheSco
 }
 
 /// The name of the volume that the task asks for; `None` if the task may be a guest's. If the cluster has guests, that
-/// includes all tasks from a member with version 0.2.0, which submits the replicas and large batches of guests unchecked.
+/// includes the unchecked tasks of members.
 fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
     let device = acceptor(start, view)?;
     let members = view.members();
-    let is_of_member = members.may_serve(device) && (!has_guests(view) || checks_guests(view, device));
+    let is_of_member =
+        members.may_serve(device) && (!has_guests(view) || guest_checks(view, device).of_volumes_and_caches);
     is_of_member.then(|| name.to_owned())
 }
 
-/// Whether the task reads a volume that it does not hold, and certainly does not come from a guest. A member before
-/// 0.4.0 submits such tasks of guests unchecked.
+/// Whether the task reads a volume that it does not hold, and certainly does not come from a guest.
 fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     if !reads_volume(&start.spec) {
         return false;
@@ -246,8 +229,8 @@ fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
         return false;
     }
 
-    // A command of `map` may come from a guest's agent. Versions since 0.4.0 are recognised by `HERE_CAPABILITY`.
-    !has_guests(view) || (!JobRef::of(&start.spec).is_map_command() && has_capability(view, device, HERE_CAPABILITY))
+    // A command of `map` may come from a guest's agent.
+    !has_guests(view) || (!JobRef::of(&start.spec).is_map_command() && guest_checks(view, device).of_volume_readers)
 }
 
 fn has_guests(view: SchedulerView<'_>) -> bool {
@@ -274,15 +257,9 @@ pub fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId> {
     TaskParties::of(record, view.spec(task).and_then(marked_guest)).guest(|device| !view.members().may_serve(device))
 }
 
-/// Whether a device checks the tasks that it submits for guests. All versions since 0.3.0 do, and they are recognised by
-/// [`PROJECTS_CAPABILITY`].
-fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {
-    has_capability(view, device, PROJECTS_CAPABILITY)
-}
-
-fn has_capability(view: SchedulerView<'_>, device: DeviceId, capability: &str) -> bool {
-    let record = crate::report::record_of(view, device);
-    record.is_some_and(|record| record.capacity.permissions.contains(capability))
+/// A device without a record counts as having checked nothing.
+fn guest_checks(view: SchedulerView<'_>, device: DeviceId) -> GuestChecks {
+    crate::report::record_of(view, device).map(|record| GuestChecks::of(&record.capacity)).unwrap_or_default()
 }
 
 /// A name for the task's submitter, because only tasks of the same submitter may share a warm process.

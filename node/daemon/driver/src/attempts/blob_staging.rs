@@ -10,6 +10,7 @@ use crate::telemetry::log_fields::name_of;
 use rc_node_base::{boxed, clock};
 use rc_node_handler::{CpuDemandReporter, SubtaskSettings, WaitingParents};
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::stored_forms::DefinitionForm;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_scheduler::{
     AttemptOutcome, BatchId, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, RerunCause, SchedulerView, StartAttempt,
@@ -93,8 +94,8 @@ struct FetchingAttempt {
     ready: Option<(StartAttempt, Vec<u8>)>,
     /// See [`StagedAttempt::later`].
     later: Option<Epoch>,
-    /// See [`StagedAttempt::is_before_0_3`].
-    is_before_0_3: bool,
+    /// See [`StagedAttempt::form`].
+    form: DefinitionForm,
 }
 
 /// The devices that get the blobs of a result before its end is reported.
@@ -128,9 +129,8 @@ pub(crate) struct StagedAttempt {
     pub(crate) payload: Vec<u8>,
     /// The epoch of a later lease under which the attempt continues, if this device has leased the task to itself again.
     pub(crate) later: Option<Epoch>,
-    /// The task belongs to a schedule or a service that was defined with a release before 0.3.0. Its command must still
-    /// run as it did in that release.
-    pub(crate) is_before_0_3: bool,
+    /// The form of the schedule or the service that the task belongs to.
+    pub(crate) form: DefinitionForm,
 }
 
 /// The transfers for attempts of this device.
@@ -186,14 +186,13 @@ impl BlobStaging {
     }
 
     /// Fetches the data of an attempt, however long that takes.
-    pub(crate) fn fetch(&mut self, start: StartAttempt, is_before_0_3: bool, view: SchedulerView<'_>) {
+    pub(crate) fn fetch(&mut self, start: StartAttempt, form: DefinitionForm, view: SchedulerView<'_>) {
         let StartAttempt { task, epoch, .. } = start;
         let inputs = Arc::new(AttemptInputs {
             start: start.clone(),
             blobs: self.blobs.clone(),
             guest: guest_of(task, view),
             progress: FetchProgress::default(),
-            is_before_0_3,
         });
         let fetch_all = self.preparer.prepare(Arc::clone(&inputs), view);
         let events = self.events.clone();
@@ -208,13 +207,8 @@ impl BlobStaging {
             drop(events.send(StagingEvent::Fetched { start, payload }));
         });
 
-        let fetching = FetchingAttempt {
-            abort: fetch.abort_handle(),
-            is_suspended: false,
-            ready: None,
-            later: None,
-            is_before_0_3,
-        };
+        let fetching =
+            FetchingAttempt { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None, form };
         self.fetching.insert((task, epoch), fetching);
     }
 
@@ -265,9 +259,9 @@ impl BlobStaging {
     pub(crate) fn take_ready(&mut self, task: TaskId, epoch: Epoch) -> Option<StagedAttempt> {
         let fetching = self.fetching.get_mut(&(task, epoch)).filter(|fetching| !fetching.is_suspended)?;
         let (start, payload) = fetching.ready.take()?;
-        let FetchingAttempt { later, is_before_0_3, .. } = *fetching;
+        let FetchingAttempt { later, form, .. } = *fetching;
         self.fetching.remove(&(task, epoch));
-        Some(StagedAttempt { start, payload, later, is_before_0_3 })
+        Some(StagedAttempt { start, payload, later, form })
     }
 
     /// Forgets an attempt whose result has been stored.

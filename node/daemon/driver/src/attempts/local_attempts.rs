@@ -20,6 +20,7 @@ use rc_node_base::clock;
 use rc_node_handler::{AttemptSettings, SuspensionTerms, WaitingParents};
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, required};
 use rc_node_model::conventions::{is_followed, keeps_files};
+use rc_node_model::stored_forms::{DefinitionForm, attempt_payload};
 use rc_node_model::task::privacy::is_private;
 use rc_node_model::task::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
@@ -155,12 +156,11 @@ impl LocalAttempts {
         }
     }
 
-    /// Starts an attempt, after fetching its data if necessary. `is_before_0_3` says that the task belongs to a schedule
-    /// or a service that was defined with a release before 0.3.0, so its command must run as it did in that release.
+    /// Starts an attempt, after fetching its data if necessary. `form` is that of its schedule or service.
     pub(crate) fn start(
         &mut self,
         start: StartAttempt,
-        is_before_0_3: bool,
+        form: DefinitionForm,
         now: MonoTime,
         view: SchedulerView<'_>,
         capacity: &Capacity,
@@ -170,10 +170,10 @@ impl LocalAttempts {
         self.has_started = true;
 
         if self.staging.needs_fetch(&start) {
-            self.staging.fetch(start, is_before_0_3, view);
+            self.staging.fetch(start, form, view);
         } else {
             let payload = start.payload.to_vec();
-            self.execute(StagedAttempt { start, payload, later: None, is_before_0_3 }, view, capacity);
+            self.execute(StagedAttempt { start, payload, later: None, form }, view, capacity);
         }
     }
 
@@ -197,7 +197,7 @@ impl LocalAttempts {
 
     /// Passes an attempt to the executor, or fails it if it must not start.
     fn execute(&mut self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
-        let StagedAttempt { start, payload, later, is_before_0_3 } = attempt;
+        let StagedAttempt { start, payload, later, form } = attempt;
         let StartAttempt { task, epoch, .. } = start;
 
         if let Some(outcome) = refusal_before_start(&start, &payload, view, capacity) {
@@ -205,10 +205,10 @@ impl LocalAttempts {
             return;
         }
 
-        let mut assignment = conversion::assignment(&start, payload);
+        let mut assignment = conversion::assignment(&start, attempt_payload(&start, payload));
         assignment.env =
             crate::attempts::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
-        let mut settings = attempt_settings::of(&start, &assignment.payload, is_before_0_3, capacity, view);
+        let mut settings = attempt_settings::of(&start, &assignment.payload, form, capacity, view);
         settings.cpu_demand = self.staging.cpu_reporter(task);
         settings.subtasks = Arc::new(self.staging.subtask_settings(&start, self.waiting_parents.clone()));
         let settings = Arc::new(settings);

@@ -32,7 +32,7 @@ pub(super) fn mark(
         return None;
     }
 
-    // The devices without a fingerprint, such as older nodes, count as one more version.
+    // The devices without a fingerprint count as one more version.
     let note = fingerprint_note(&spec.task_type);
     let version_of = |device: DeviceId| record_of(view, device)?.capacity.notes.get(&note);
     let earlier = view.record(task)?.failures().filter(|(_, failure)| is_rejection(failure));

@@ -7,7 +7,6 @@ use crate::submit::inline_files::store_inline_files;
 use rc_node_base::text::mentions;
 use rc_node_model::command::inline_files::{InlineFiles, OUTPUTS_FIELD};
 use rc_node_model::command::payload::CommandPayload;
-use rc_node_model::command::secrets::TaskApproval;
 use rc_node_model::conventions::NOTICE_VARIABLE;
 use rc_node_model::json::interpolate::{
     InterpolationError, fill, splits_quoted_result, used_names, with_protected_results,
@@ -32,13 +31,11 @@ fn inline_outputs(body: &[u8]) -> Option<InlineFiles> {
     serde_json::from_value(body.get("result")?.get(OUTPUTS_FIELD)?.clone()).ok()
 }
 
-/// Returns the payload with its placeholders filled, or unchanged if the task uses no results. `is_before_0_3` says that
-/// the task belongs to a schedule or a service that was defined with a release before 0.3.0.
+/// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
 pub(crate) async fn filled(
     blobs: &BlobRepository,
     start: &StartAttempt,
     payload: Vec<u8>,
-    is_before_0_3: bool,
     guest: Option<DeviceId>,
 ) -> Result<Vec<u8>, PayloadError> {
     if start.inputs.is_empty() {
@@ -54,11 +51,8 @@ pub(crate) async fn filled(
     let mut text =
         String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
 
-    // Since 0.3.0, results are put into a command's script so that the shell cannot run a part of them. The runs of an
-    // older schedule still get them as plain text. A task that is approved for secrets is always protected: such a run is
-    // recognised by its idempotency key, which the approval does not cover, and which could therefore be forged.
-    let takes_plain_text = is_before_0_3 && TaskApproval::of(&start.spec).is_none();
-    if task_type == CommandPayload::TASK_TYPE && !takes_plain_text {
+    // Results are put into a command's script so that the shell cannot run a part of them.
+    if task_type == CommandPayload::TASK_TYPE {
         if splits_quoted_result(&text, &results) {
             let mut payload = CommandPayload::decode(text.as_bytes());
             payload.add_variable(NOTICE_VARIABLE, QUOTES_NOTICE.to_owned());

@@ -24,7 +24,6 @@ pub struct AttemptInputs {
     pub guest: Option<DeviceId>,
     /// The driver reports this progress to the scheduler.
     pub progress: FetchProgress,
-    pub(super) is_before_0_3: bool,
 }
 
 impl AttemptInputs {
@@ -51,7 +50,7 @@ impl AttemptInputs {
     /// Fills the results of other tasks into the submitted payload, and fetches the blobs that it then reads.
     pub async fn filled_payload(&self, submitted: Vec<u8>) -> Result<Vec<u8>, PayloadError> {
         let Self { start, blobs, .. } = self;
-        let payload = placeholders::filled(blobs, start, submitted, self.is_before_0_3, self.guest).await?;
+        let payload = placeholders::filled(blobs, start, submitted, self.guest).await?;
 
         for hash in blobs_read(&start.spec.task_type, &payload) {
             self.fetch_blob(hash, None).await?;

@@ -31,7 +31,7 @@ pub(crate) fn write_ended(fact: &Fact, ended_s: u32, out: &mut Vec<u8>) {
     out.extend_from_slice(&ended_s.to_be_bytes());
 }
 
-/// The time when the end was committed, if the value has it. Values written by earlier versions have none.
+/// The time when the end was committed, if the value has it. A stored value may end without it.
 fn ended_of(fact: &Fact, value: &[u8]) -> Option<u32> {
     if !matches!(fact, Fact::Committed(_)) {
         return None;
@@ -208,11 +208,7 @@ mod tests {
 
         let read = |entries| decode_record(TaskRecord { task: [2; 16], entries, damage: Vec::new() });
         let kept = read(vec![(vec![8], value.clone()), (vec![8, 1], plain.clone())]);
-        assert_eq!(
-            (kept.ended, kept.facts.len(), kept.tombstone),
-            (Some(7), 2, None),
-            "a value from an earlier version has no time"
-        );
+        assert_eq!((kept.ended, kept.facts.len(), kept.tombstone), (Some(7), 2, None), "a value may have no time");
         assert_eq!(read(vec![(vec![8], plain)]).ended, None);
         assert_eq!(read(vec![(key.to_vec(), entry)]).tombstone, Some(tombstone));
         assert_eq!(decode_purged(&name, &row), Some((by, vec![(1, 7), (9, u64::MAX)])));

@@ -1,6 +1,7 @@
 //! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect feeds the scheduler
 //! an input synchronously.
 
+use crate::attempts::definition;
 use crate::event_loop::state::Driver;
 use crate::tasks::task_blobs;
 use rc_scheduler::{DiskEntry, Effect, SchedulerEvent, SchedulerInput};
@@ -36,13 +37,8 @@ impl Driver {
                 self.attempts.refuse(&start, self.core.fed_at().mono, "it was queued by a device after its revocation");
             }
             Effect::Start(start) => {
-                // A schedule or service that was defined before 0.3.0 keeps the behaviour of that release. For example,
-                // its tasks require their memory, but do not reserve it (rule 26b).
-                let is_before_0_3 = (self.is_before_0_3)(&self.tasks.system_tasks, view, &start.spec);
-                if is_before_0_3 {
-                    self.core.waive_memory(start.task);
-                }
-                self.attempts.start(start, is_before_0_3, self.core.fed_at().mono, self.core.view(), capacity);
+                let form = definition::form_of(&start.spec, &self.tasks.system_tasks, view);
+                self.attempts.start(start, form, self.core.fed_at().mono, view, capacity);
             }
             Effect::Stop { task, epoch, why } => self.attempts.stop(task, epoch, why, view),
             Effect::Suspend { task, epoch } => self.attempts.suspend(task, epoch, view),

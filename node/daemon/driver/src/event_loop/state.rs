@@ -10,11 +10,9 @@ use crate::event_loop::timed_scheduler::TimedScheduler;
 use crate::handle::pending::PendingRequests;
 use crate::network::links::PeerLinks;
 use crate::network::own_membership::OwnMembership;
-use crate::tasks::system_tasks::SystemTasks;
 use crate::tasks::task_index::TaskIndex;
 use crate::telemetry::DriverTelemetry;
 use rc_p2p::PeerId;
-use rc_scheduler::{SchedulerView, TaskSpec};
 use tokio::sync::watch;
 
 /// The scheduler, and the parts that carry out its effects.
@@ -35,8 +33,6 @@ pub struct Driver {
     pub on_link_up: Box<dyn Fn(PeerId) + Send>,
     /// Signalled when the record or the liveness of any device has changed.
     pub device_changes: watch::Sender<()>,
-    /// Whether a task must run by the rules of the releases before 0.3.0.
-    pub is_before_0_3: fn(&SystemTasks, SchedulerView<'_>, &TaskSpec) -> bool,
     /// Log messages, events, metrics, spans and alerts.
     pub telemetry: DriverTelemetry,
     /// The requests that have no answer yet.

@@ -20,7 +20,6 @@ impl TimedScheduler {
     pub fn new(mut core: Scheduler) -> Self {
         core.read_data_with(DATA_READER);
         core.recognise_bulk_commands_with(rc_node_model::conventions::is_bulk_command);
-        core.read_preferences_with(rc_node_model::compat::preferred_capability);
         Self { core, fed_at: clock::now(), wake: None }
     }
 
@@ -76,11 +75,6 @@ impl TimedScheduler {
     pub(crate) fn make_room(&mut self) {
         self.fed_at = clock::now();
         self.core.make_room(self.fed_at);
-    }
-
-    /// Gives back the memory that the task's attempt has reserved. Takes effect with the next input.
-    pub(crate) fn waive_memory(&mut self, task: TaskId) {
-        self.core.waive_memory(task);
     }
 
     /// Gives peers more time if the cluster is large. Takes effect with the next input.

@@ -7,6 +7,7 @@ use rc_node_handler::{OutputStream, STREAM_BYTES_MAX};
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::command::result::ResultOutput;
 use rc_node_model::reports::TaskReport;
+use rc_node_model::stored_forms::is_cut;
 use rc_node_runner::live::OutputChunk;
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{BlobHash, BlobRef, Epoch};
@@ -26,7 +27,7 @@ pub(crate) struct StoredOutput {
 pub(crate) struct StoredStream {
     pub(crate) stream: OutputStream,
     pub(crate) bytes: Vec<u8>,
-    /// Whether `bytes` are certain to be the bytes that were written. Older versions store only text, with U+FFFD in place
+    /// Whether `bytes` are certain to be the bytes that were written. A result may have only text, with U+FFFD in place
     /// of invalid UTF-8. In such a text, the positions may differ from those in the original stream.
     pub(crate) exact: bool,
     /// The stream is longer than `bytes`.
@@ -121,8 +122,7 @@ impl StoredOutput {
 
         let hashes = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
         for (stream, (name, hash)) in streams.iter_mut().zip(hashes) {
-            // Older versions leave `cut` empty. Either stream may then be the shortened one.
-            stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
+            stream.is_cut = is_cut(name, body.truncated, &body.cut);
             if !report.are_files_removed() {
                 stream.whole = hash.and_then(|hash| produced_blob(&body_blobs, &hash));
             }

@@ -387,9 +387,8 @@ fn fits_except_for_volume(row: &ExplanationRow) -> bool {
     row.unmet.iter().all(|unmet| is_busy(unmet) || unmet.missing_volume().is_some())
 }
 
-/// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
-/// older version coordinates it. A device that was forgotten and has come back still has a row, and does not count
-/// as one that has left.
+/// The status of a task that may only run on devices that have left. It fails within seconds. A device that was
+/// forgotten and has come back still has a row, and does not count as one that has left.
 fn all_devices_left(view: SchedulerView<'_>, spec: &TaskSpec, rows: &[ExplanationRow]) -> Option<StatusNow> {
     let only = &spec.requirements.only_devices;
     let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);

@@ -16,7 +16,6 @@ use crate::membership::invitations::InvitationIssuer;
 use crate::membership::revoked_work::RevokedWork;
 use crate::notifications::NodeNotifier;
 use crate::notifications::driver::NotifierSink;
-use crate::operations::earlier_releases::is_before_0_3;
 use crate::secrets::SecretDistributor;
 use crate::services::stop_grace;
 use crate::software::SoftwareProvisioner;
@@ -345,7 +344,6 @@ fn build_driver(
         membership: OwnMembership::new(network.statements),
         on_link_up: wiring::link_listener(subsystems),
         device_changes: subsystems.forwarder.changes().clone(),
-        is_before_0_3,
         telemetry,
         requests: PendingRequests::default(),
         tasks: TaskIndex::new(stored.core.view(), observers, Box::new(RevokedWork::default())),

@@ -16,19 +16,13 @@ use super::concurrently::each;
 use crate::handle::NodeApi;
 use crate::handle::NodeHandle;
 use rc_node_driver::submit::stage;
-use rc_node_driver::tasks::system_tasks::SystemTasks;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
-use rc_node_model::capabilities::PROJECTS_CAPABILITY;
-use rc_node_model::catalog::{SCHEDULE_KEPT_AS, ScheduleKind};
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::command::secrets::required_secrets;
-use rc_node_model::compat::{self, NodeRelease, RunDifference};
-use rc_node_model::job::JobRef;
-use rc_node_model::serve::ServiceSpec;
+use rc_node_model::compat;
 use rc_node_model::task::request::head::BarrierMarks;
 use rc_node_model::task_types::built_in;
-use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId};
-use rc_scheduler::{AFTER_MAX, NewTask, Requirements, SchedulerView, TaskId, TaskSpec, TimeSpan};
+use rc_scheduler::{AFTER_MAX, NewTask, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -71,45 +65,6 @@ impl OldMembers {
     /// Whether a new flow must be submitted in its form without barriers. `tasks` is that form.
     pub(crate) fn need_direct(self, tasks: &[NewTask]) -> bool {
         self.without_barriers && tasks.iter().map(|task| task.after_new.len()).sum::<usize>() <= NEW_DEPENDENCIES_MAX
-    }
-}
-
-/// Keeps commands away from members before 0.3.0 that would run them differently. Such a command is *guarded*: it requires a
-/// capability that only 0.3.0 and later have.
-///
-/// `meaning` is set for the run of a schedule, and names the release whose rules the run follows.
-pub(crate) async fn require_same_meaning<N: NodeApi>(
-    cluster: &ClusterOperations<N>,
-    tasks: &mut [NewTask],
-    meaning: Option<NodeRelease>,
-) {
-    if tasks.iter().all(|task| task.spec.task_type != CommandPayload::TASK_TYPE) {
-        return;
-    }
-
-    let devices = cluster.names().await;
-    if meaning == Some(NodeRelease::V0_2) || !devices.has_version(compat::is_before_0_3) {
-        return;
-    }
-
-    // The guard changes the id of a task with a key, so every device that can submit the task must add it. That holds only
-    // for the run of a schedule with a `meaning`, and only if no member runs 0.3.x, which submits such runs unguarded.
-    let may_change_keyed = meaning.is_some() && !devices.has_version(compat::submits_unguarded_runs);
-    for task in tasks {
-        let is_keyed = task.spec.idempotency_key.is_some();
-        let is_guarded = match compat::difference_before_0_3(&task.spec, &task.payload) {
-            None => false,
-            Some(RunDifference::Certain) => !is_keyed || may_change_keyed,
-            // The difference is only possible. The command is guarded only if a newer device is sure to fit it.
-            Some(_) => {
-                !is_keyed
-                    && task.spec.requirements == Requirements::default()
-                    && devices.updated_device_allows(&task.spec)
-            }
-        };
-        if is_guarded {
-            task.spec.required_permissions.insert(PROJECTS_CAPABILITY.to_owned());
-        }
     }
 }
 
@@ -326,25 +281,4 @@ pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTa
             return tasks;
         }
     }
-}
-
-/// Whether a task is a run of a schedule, or a replica of a service, that a release before 0.3.0 has defined. The
-/// task cannot say so itself, because devices of all versions must submit it with the same id.
-pub(crate) fn is_before_0_3(system_tasks: &SystemTasks, view: SchedulerView<'_>, spec: &TaskSpec) -> bool {
-    let specs_of_type = |task_type| system_tasks.of_type(view, task_type).filter_map(|task| view.spec(task));
-
-    if let Some(replica) = ReplicaId::of(spec) {
-        let mut services = specs_of_type(DEFINITION_TYPE).filter_map(ServiceSpec::of);
-        return services.any(|(name, service)| {
-            name == replica.service && service.revision == replica.revision && service.before_0_3
-        });
-    }
-
-    let Some(schedule_id) = JobRef::of(spec).schedule() else { return false };
-    let newest_version = specs_of_type(SCHEDULE_KEPT_AS)
-        .filter_map(ScheduleKind::stored_by)
-        .filter(|schedule| schedule.id == schedule_id)
-        .max_by_key(|schedule| schedule.begun_ms);
-    // A schedule's "meaning" is the release whose rules its runs follow.
-    newest_version.is_some_and(|schedule| schedule.meaning() == Some(NodeRelease::V0_2))
 }

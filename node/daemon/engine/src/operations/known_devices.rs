@@ -4,9 +4,8 @@ use super::ClusterOperations;
 use crate::handle::NodeApi;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, distinct, matching};
-use rc_node_model::capabilities::PROJECTS_CAPABILITY;
 use rc_node_model::reports::PeerReport;
-use rc_scheduler::{Capacity, DeviceId, TaskSpec};
+use rc_scheduler::DeviceId;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,21 +42,13 @@ struct DeviceTable {
     permissions: HashSet<String>,
     has_windows: bool,
     speeds_permille: HashMap<DeviceId, u32>,
-    versions: HashSet<String>,
-    /// The devices with 0.3.0 or later, which are recognised by [`PROJECTS_CAPABILITY`].
-    updated: Vec<Capacity>,
 }
 
 impl DeviceTable {
     fn new(peers: Vec<PeerReport>) -> Self {
         let mut table = Self::default();
         for peer in peers {
-            table.versions.extend(peer.version);
-
             let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
-            if capacity.permissions.contains(PROJECTS_CAPABILITY) {
-                table.updated.push(capacity.clone());
-            }
             table.has_windows |= capacity.platform == "windows";
             table.speeds_permille.extend(capacity.speed_permille.map(|speed| (peer.id, speed)));
             table.offered.extend(capacity.task_types);
@@ -95,16 +86,6 @@ impl KnownDevices {
     /// Whether any device runs Windows.
     pub(crate) fn has_windows(&self) -> bool {
         self.0.has_windows
-    }
-
-    /// Whether the version of any member satisfies the predicate.
-    pub(crate) fn has_version(&self, predicate: fn(&str) -> bool) -> bool {
-        self.0.versions.iter().any(|version| predicate(version))
-    }
-
-    /// Whether the owner of any device with 0.3.0 or later allows this task.
-    pub(crate) fn updated_device_allows(&self, spec: &TaskSpec) -> bool {
-        self.0.updated.iter().any(|capacity| rc_scheduler::refusal(spec, capacity).is_none())
     }
 
     /// The task types that any device offers.

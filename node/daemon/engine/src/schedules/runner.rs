@@ -15,7 +15,6 @@ use rc_node_model::api::ScheduledWork;
 use rc_node_model::catalog::{
     CatalogEntries, CatalogKind, DoneMark, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries,
 };
-use rc_node_model::compat::is_before_0_3;
 use rc_node_model::problem::{ApiProblem, ErrorCode, SOFTWARE_UNAVAILABLE};
 use rc_node_model::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{RunStanding, SETTLE_MS, ScheduleState, ScheduleStep, TURN_MAX, TURN_MS};
@@ -40,8 +39,6 @@ struct ScheduleProgress {
     busy_ms: u64,
     /// When to look for trouble again, while the schedule is stored as this task.
     look: (u64, TaskId),
-    /// The version whose mark is known to be complete.
-    marked: TaskId,
     /// The latest time, of this device or in the log, from which all this follows.
     latest_ms: u64,
 }
@@ -186,13 +183,6 @@ impl ScheduleRunner {
         // A later version may have stored it, or this device does not know the time zone. Others do.
         let Ok(times) = spec.due_times() else { return Ok(now_ms + PAUSE_MS_MAX) };
         let known = self.known.entry(spec.id.clone()).or_default();
-        if known.marked != schedule.stored_as
-            && cluster.names().await.has_version(is_before_0_3)
-            && !ScheduleOperations::new(cluster).hears_nobody().await
-            && ScheduleOperations::new(cluster).complete_mark(schedule, &work()?).await.is_ok()
-        {
-            known.marked = schedule.stored_as;
-        }
 
         let done_ms = known.done_ms.max(spec.after_ms);
         let next = times.next(done_ms).filter(|_| !spec.paused);

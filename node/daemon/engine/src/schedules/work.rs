@@ -8,18 +8,18 @@ use crate::submit::SubmitOptions;
 use crate::submit::convert::convert;
 use crate::views::refuse_in_stored_work;
 use rc_node_base::clock;
-use rc_node_guess::shell::values::ValueSource;
 use rc_node_model::api::{
-    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_stored_flow,
-    parse_tasks, shorten, unseen_device,
+    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow_with,
+    parse_tasks, shorten,
 };
-use rc_node_model::capabilities::{first_release_to_read, first_release_to_run};
+use rc_node_model::capabilities::{NodeRelease, first_release_to_submit};
 use rc_node_model::catalog::{ScheduleEntry, ScheduleRun};
 use rc_node_model::command::secrets::ScheduleApprovals;
-use rc_node_model::compat::{NodeRelease, RunDifference, difference_before_0_3};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
+use rc_node_model::flow::plan::GivenValues;
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::stored_forms::DefinitionForm;
 use rc_node_model::task::guest_mark::GUEST_LABEL;
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ impl SubmittedRun {
     }
 }
 
-fn requests(name: &str, work: &ScheduledWork, meaning: Option<NodeRelease>) -> Result<RunRequests, InvalidRequest> {
+fn requests(name: &str, work: &ScheduledWork, given_values: GivenValues) -> Result<RunRequests, InvalidRequest> {
     let named = || Some(name.to_owned());
     match (&work.task, &work.flow) {
         (Some(task), None) => {
@@ -66,7 +66,7 @@ fn requests(name: &str, work: &ScheduledWork, meaning: Option<NodeRelease>) -> R
         }
         (None, Some(flow)) => {
             let within = |field: &str| format!("flow:{}", field.trim_start_matches("body:"));
-            let plan = parse_stored_flow(flow.get().as_bytes(), meaning);
+            let plan = parse_flow_with(flow.get().as_bytes(), given_values);
             let plan = plan.map_err(|error| InvalidRequest { field: within(&error.field), ..error })?;
             let refused =
                 |refused: FlowFileError| InvalidRequest::new(within(&refused.place.to_string()), refused.message);
@@ -80,22 +80,7 @@ fn requests(name: &str, work: &ScheduledWork, meaning: Option<NodeRelease>) -> R
 
 /// The requests for the tasks of a run, to see what they need. Their scripts may differ from those that run.
 pub(crate) fn scheduled_requests(name: &str, work: &ScheduledWork) -> Result<Vec<TaskRequest>, InvalidRequest> {
-    Ok(requests(name, work, Some(NodeRelease::V0_2))?.tasks)
-}
-
-/// The first release that reads the work, and means the same by it as this one.
-pub(super) fn first_release_to_submit(name: &str, work: &ScheduledWork) -> Result<NodeRelease, InvalidRequest> {
-    let tasks = requests(name, work, None)?.tasks;
-    let written = work.task.as_deref().or(work.flow.as_deref());
-    let first_to_read = written.map(|written| first_release_to_read(written, &tasks)).unwrap_or_default();
-
-    let differs = |request: TaskRequest| {
-        [ValueSource::Lines, ValueSource::Words].iter().any(|source| source.is_protected_in(request.payload.get()))
-            || request
-                .into_task(&unseen_device)
-                .is_ok_and(|it| difference_before_0_3(&it.spec, &it.payload) == Some(RunDifference::Certain))
-    };
-    Ok(if tasks.into_iter().any(differs) { first_to_read.max(NodeRelease::V0_3) } else { first_to_read })
+    Ok(requests(name, work, GivenValues::Script)?.tasks)
 }
 
 /// The work of a new schedule, which is valid.
@@ -118,7 +103,7 @@ pub(super) async fn check<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
 ) -> Result<CheckedWork, ApiProblem> {
-    let RunRequests { mut tasks, head } = requests(name, work, None)?;
+    let RunRequests { mut tasks, head } = requests(name, work, GivenValues::Words)?;
     if tasks.iter().any(|task| !task.links.ids.is_empty()) {
         return Err(
             InvalidRequest::new("after", "cannot name a task that exists already: each run would wait for it").into()
@@ -153,13 +138,11 @@ pub(super) async fn check<N: NodeApi>(
         }
         tasks => format!("flow of {} tasks", tasks.len()),
     };
-    Ok(CheckedWork {
-        blobs: blobs.into_iter().collect(),
-        what,
-        needs: first_release_to_run(&tasks).max(first_release_to_submit(name, work)?),
-        approvals: ScheduleApprovals::of(&tasks),
-        tasks,
-    })
+
+    let as_written = requests(name, work, GivenValues::Words)?.tasks;
+    let written = work.task.as_deref().or(work.flow.as_deref());
+    let needs = written.map(|written| first_release_to_submit(written, &as_written, &tasks)).unwrap_or_default();
+    Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, needs, approvals: ScheduleApprovals::of(&tasks), tasks })
 }
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.
@@ -168,23 +151,21 @@ pub(super) async fn devices<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
 ) -> Result<BTreeMap<String, String>, ApiProblem> {
-    let tasks = requests(name, work, None)?.tasks;
+    let tasks = requests(name, work, GivenValues::Words)?.tasks;
     let names = cluster.names_now().await;
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }
 
 /// The tasks of a run, with the devices and the approvals that the schedule has stored.
-fn stored_requests(
-    name: &str,
-    work: &ScheduledWork,
-    meaning: Option<NodeRelease>,
-) -> Result<RunRequests, InvalidRequest> {
-    let RunRequests { mut tasks, head } = requests(name, work, meaning)?;
-    tasks.iter_mut().for_each(|task| task.meaning = meaning);
-    tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
+fn stored_requests(name: &str, work: &ScheduledWork, form: DefinitionForm) -> Result<RunRequests, InvalidRequest> {
+    let RunRequests { mut tasks, head } = requests(name, work, form.given_values())?;
     let approvals = Some(std::sync::Arc::new(work.approvals.clone().unwrap_or_default()));
-    tasks.iter_mut().for_each(|task| task.approvals.clone_from(&approvals));
+    for task in &mut tasks {
+        task.has_only_directory_checkpoints = form.has_only_directory_checkpoints();
+        task.fix_devices(&work.devices);
+        task.approvals.clone_from(&approvals);
+    }
     Ok(RunRequests { tasks, head })
 }
 
@@ -199,7 +180,7 @@ pub(super) async fn is_left_to_others<N: NodeApi>(
         return false;
     }
 
-    let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work, metadata.meaning()) else { return false };
+    let Ok(RunRequests { mut tasks, .. }) = stored_requests(name, work, metadata.form) else { return false };
     tasks.iter_mut().for_each(|task| task.each_device = None);
     match convert(cluster, tasks, &|error, _| error).await {
         Ok(tasks) => node.driver().leaves_run_to_others(tasks).await,
@@ -217,12 +198,12 @@ pub(super) async fn submit<N: NodeApi>(
 ) -> Result<SubmittedRun, ApiProblem> {
     let guest = cluster.guest_of(Some(*stored_as)).await?;
     if guest.is_some() {
-        let mut tasks = stored_requests(name, work, metadata.meaning())?.tasks;
+        let mut tasks = stored_requests(name, work, metadata.form)?.tasks;
         tasks.iter_mut().for_each(|task| task.each_device = None);
         refuse_caches(&convert(cluster, tasks, &|error, _| error).await?)?;
     }
 
-    let RunRequests { mut tasks, head } = stored_requests(name, work, metadata.meaning())?;
+    let RunRequests { mut tasks, head } = stored_requests(name, work, metadata.form)?;
     for task in &mut tasks {
         task.labels.extend(guest.map(|guest| (GUEST_LABEL.to_owned(), guest.to_string())));
     }
@@ -253,9 +234,25 @@ mod tests {
         });
         for work in [json!({ "task": task }), json!({ "flow": { "tasks": { "list": task } } })] {
             let work = serde_json::from_str(&work.to_string()).unwrap();
-            let request = stored_requests("old", &work, None).unwrap().tasks.remove(0);
+            let request = stored_requests("old", &work, DefinitionForm::default()).unwrap().tasks.remove(0);
             let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
             assert_eq!(task.spec.requirements.enforced, BTreeSet::new());
         }
+    }
+
+    /// Other bytes would make a second run beside that of a device with 0.7.0, and void the approvals of secrets.
+    #[test]
+    fn the_runs_of_an_early_schedule_keep_their_bytes() {
+        let payload = json!({ "command": "train {{item}}", "checkpoint": "model.ckpt" });
+        let flow = json!({ "tasks": { "a": { "task_type": "command", "each": ["$(date)"], "payload": payload } } });
+        let work = serde_json::from_str(&json!({ "flow": flow }).to_string()).unwrap();
+        let run = |is_early: bool| {
+            let request =
+                stored_requests("a", &work, serde_json::from_value(json!(is_early)).unwrap()).unwrap().tasks.remove(0);
+            let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
+            let payload: serde_json::Value = serde_json::from_slice(&task.payload).unwrap();
+            (payload["command"] == "train $(date)", task.spec.required_permissions.contains("volume"))
+        };
+        assert_eq!([true, false].map(run), [(true, false), (false, true)]);
     }
 }

@@ -197,7 +197,7 @@ fn keep_services(driver: &mut Driver, hub: &ReplicaHub) -> KeptServices {
             return None;
         }
 
-        // When an older release scales or restarts a service, only the payload keeps the options.
+        // A stored version may lack options that the payload of its replicas has.
         let is_published =
             options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
         let of_replica = || replicas.iter().filter(|it| !it.is_ending).max_by_key(|it| it.id.revision);

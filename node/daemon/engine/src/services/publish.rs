@@ -4,13 +4,10 @@
 use super::driver::{KeptServices, records};
 use crate::handle::NodeHandle;
 use rc_node_model::api::{DeviceNames, ServiceView};
-use rc_node_model::capabilities::IMAGE_SERVICES_CAPABILITY;
-use rc_node_model::command::software_request::SoftwareRequest;
 use rc_node_model::serve::{
-    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, MOVED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState, ReplicaNote,
+    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, MOVED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState,
 };
 use rc_node_serve::ServicePublication;
-use rc_scheduler::service::listed_replicas;
 use rc_scheduler::{DeviceId, DeviceRecord, SchedulerView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,19 +60,6 @@ impl ServicePublisher {
     }
 }
 
-/// Whether a device runs the image of a service with a version that shows every client as localhost.
-fn exposes_image(view: SchedulerView<'_>, record: &DeviceRecord, service: &str) -> bool {
-    if record.capacity.permissions.contains(IMAGE_SERVICES_CAPABILITY) {
-        return false;
-    }
-
-    listed_replicas(&record.capacity)
-        .filter(|(id, _)| id.service == service)
-        .filter_map(|(_, note)| ReplicaNote::decode(note)?.task.parse().ok())
-        .filter_map(|task| view.record(task)?.resolve().submitted)
-        .any(|task| SoftwareRequest::of_payload(&task.payload).is_ok_and(|software| software.has_image()))
-}
-
 /// The notes of the devices about one service.
 #[derive(Default)]
 pub(super) struct ServiceNotes {
@@ -83,10 +67,7 @@ pub(super) struct ServiceNotes {
     publishers: Vec<(DeviceId, Option<PublicationState>)>,
     /// The devices that have killed its program, each with the time that it had.
     kills: Vec<(DeviceId, String)>,
-    /// The devices on which its image sees strangers as localhost.
-    exposing: Vec<DeviceId>,
     address: Option<String>,
-    cannot_scale: bool,
     /// The devices from which a replica has moved, and when and why.
     moves: Vec<(DeviceId, String)>,
 }
@@ -106,8 +87,6 @@ impl ServiceNotes {
                     .collect(),
                 address: publishers(view)
                     .find_map(|it| it.capacity.notes.get(&format!("{ADDRESS_NOTE_PREFIX}{service}")).cloned()),
-                exposing: records(view).filter(|it| exposes_image(view, it, &service)).map(|it| it.device).collect(),
-                cannot_scale: !rc_scheduler::service::can_scale(view),
                 kills: noted(KILLED_NOTE_PREFIX),
                 moves: noted(MOVED_NOTE_PREFIX),
             }
@@ -123,18 +102,6 @@ impl ServiceNotes {
             view.warnings.push(format!("on {device}, its program had not ended {time} after SIGTERM, and was killed; --stop-timeout gives it longer"));
         }
 
-        if view.port.is_some() {
-            for device in self.exposing {
-                let device = names.name(device);
-                view.warnings.push(format!(
-                    "its image sees every client as localhost, and may ask for no password; upgrade rc-node on {device}"
-                ));
-            }
-        }
-
-        if self.cannot_scale && view.replicas_max.is_some() {
-            view.warnings.push("no replica is added while a device with a version before 0.5.0 is online".to_owned());
-        }
         let Some(host) = &view.host else { return };
         view.published_address = self.address;
         if self.publishers.is_empty() {

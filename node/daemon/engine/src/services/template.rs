@@ -212,12 +212,11 @@ pub(super) async fn of<N: NodeApi>(
         let why = "cannot be set: a replica stays with its volume, which `rc-node volume move` moves";
         return Err(InvalidRequest::new("move_after", why).into());
     }
-    // An older holder would ignore these options.
+    // These capabilities are part of the stored task, by which a repeated request is recognised.
     if options.move_after.is_some() || options.scale_ahead {
         task.spec.required_permissions.insert(MOVING_CAPABILITY.to_owned());
     }
     task.spec.required_permissions.extend(options.stop_timeout.map(|_| STOP_TIMEOUT_CAPABILITY.to_owned()));
-    // An older device would show the LAN as localhost, or let the program write beside its volume.
     if options.image_defaults && (options.publish || volume_permission(&task.spec).is_some()) {
         task.spec.required_permissions.insert(IMAGE_SERVICES_CAPABILITY.to_owned());
     }

@@ -243,6 +243,7 @@ pub(super) async fn of<N: NodeApi>(
     view.name = name.to_owned();
     view.replicas = spec.replicas;
     view.revision = spec.revision;
+    view.outdated = spec.form.is_outdated();
     view.command = spec.what;
     view
 }

@@ -4,7 +4,6 @@ use super::connections::check_connections;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
-use crate::operations::earlier_releases::require_same_meaning;
 use crate::operations::known_devices::KnownDevices;
 use crate::operations::registered;
 use crate::secrets::operations::require_secrets;
@@ -44,9 +43,8 @@ pub(crate) async fn convert_part<N: NodeApi>(
     }
 
     registered::resolve(cluster, &mut requests, at).await?;
-    // Only the run of a schedule has these two: the approvals for its secrets, and the release whose rules it follows.
+    // Only the run of a schedule has approvals for its secrets.
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
-    let meaning = requests.first().and_then(|request| request.meaning);
     let names_devices = requests.iter().any(|request| request.devices_named().next().is_some());
     let names = if names_devices { cluster.names_now().await } else { KnownDevices::default() };
 
@@ -54,7 +52,6 @@ pub(crate) async fn convert_part<N: NodeApi>(
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || into_tasks(requests, &names, at))?;
 
-    require_same_meaning(cluster, &mut tasks, meaning).await;
     super::hardware::require_access(cluster, &mut tasks).await;
     super::hardware::require_shell(cluster, &mut tasks).await;
     check_dependencies_exist(cluster, &tasks, at).await?;

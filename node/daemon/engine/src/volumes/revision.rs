@@ -13,6 +13,7 @@ use rc_node_model::command::software_notes::software_of;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ReplicaTemplate, ServeOptions, ServiceKind};
+use rc_node_model::stored_forms::DefinitionForm;
 use rc_node_store::blobs::{LIST_MEMBERS_MAX, encode_list, read_list};
 use rc_scheduler::BlobRef;
 use rc_scheduler::service::ReplicaId;
@@ -26,7 +27,8 @@ use super::StandingUser;
 pub(crate) struct ServiceRevision {
     pub(crate) what: String,
     pub(crate) options: ServeOptions,
-    pub(crate) before_0_3: bool,
+    #[serde(rename = "before_0_3")]
+    pub(crate) form: DefinitionForm,
     pub(crate) template: ReplicaTemplate,
 }
 
@@ -54,7 +56,7 @@ impl StoredRevision {
         }
     }
 
-    /// Whether a restore returns to it unasked. With a plain `volume`, 0.4.0 restored data for the current command.
+    /// Whether a restore returns to it unasked. The data of a plain `volume` is restored for the current command.
     fn belongs_to_files(&self) -> bool {
         let Self::Service(_, revision) = self else { return true };
         let required = revision.template.spec().map(|spec| spec.required_permissions).unwrap_or_default();
@@ -70,8 +72,7 @@ impl VolumeOperations<'_, NodeHandle> {
             let entry = versions.find(|it| it.name == id.service && it.metadata.revision == id.revision)?;
             let template = self.cluster.catalog().payload(&entry).await.ok()?;
             let spec = entry.metadata;
-            let revision =
-                ServiceRevision { what: spec.what, options: spec.options, before_0_3: spec.before_0_3, template };
+            let revision = ServiceRevision { what: spec.what, options: spec.options, form: spec.form, template };
             (StoredRevision::Service(entry.name, revision), entry.blobs)
         } else {
             let entry = self.cluster.catalog().list::<ScheduleKind>().await.ok()?.remove(volume)?;

@@ -314,9 +314,6 @@ impl TaskHandler for CommandHandler {
         for blob in payload.data.iter().filter_map(|data| data.blob) {
             ctx.check_readable(blob).await?;
         }
-        if let Some(checkpoint) = &mut payload.checkpoint {
-            checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
-        }
         if payload.agent.is_none() {
             let private = inputs::env_blob::variables(&ctx, &payload).await?;
             payload.env.extend(private);
@@ -455,7 +452,7 @@ impl CommandHandler {
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
         let mut checkpoints = self.restore(ctx, &payload, &inputs).await?;
-        diagnosis::layout_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
+        diagnosis::path_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
         if checkpoints.is_none() {
             inputs.restore_links(&self.dirs_seen(&inputs.dirs));
         }

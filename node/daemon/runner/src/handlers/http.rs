@@ -74,7 +74,7 @@ impl TaskHandler for HttpRequest {
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         let mut payload = HttpPayload::read(&payload)?;
-        // Older versions accept such a task.
+        // The task of a flow or a stored schedule is accepted with this limit.
         if ctx.limits().sandbox.allow_network == Some(false) {
             let message = "http_request needs the network, but the task's sandbox sets allow_network to false";
             return Err(TaskError::new(ErrorClass::PermissionDenied, message));

@@ -29,8 +29,6 @@ pub enum PathError {
     Missing,
     /// The file cannot be changed, moved or removed.
     ReadOnly,
-    /// The program refuses a symbolic link.
-    SymbolicLink,
 }
 
 impl PathError {
@@ -39,7 +37,6 @@ impl PathError {
         let phrases: &[&str] = match self {
             Self::Missing => &["No such file", "Directory nonexistent"],
             Self::ReadOnly => &["Read-only file system", "resource busy", "Permission denied", "not permitted"],
-            Self::SymbolicLink => &["symbolic link"],
         };
         last_lines_with(stderr, phrases).any(|line| mentions(line, &path.to_string_lossy()).next().is_some())
     }

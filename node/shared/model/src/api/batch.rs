@@ -99,11 +99,7 @@ impl DeviceShareView {
     /// Whether the device is left out, or runs the task only later, because it is offline.
     #[must_use]
     pub fn is_offline(&self) -> bool {
-        match &self.cause {
-            Some(cause) => *cause.kind() == ReasonKind::Offline,
-            // Nodes of earlier releases send no code.
-            None => self.why.as_deref() == Some(OFFLINE),
-        }
+        self.cause.as_ref().is_some_and(|cause| *cause.kind() == ReasonKind::Offline)
     }
 }
 

@@ -2,8 +2,7 @@
 
 use super::body::JSON_DEPTH_MAX;
 use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
-use crate::compat::NodeRelease;
-use crate::flow::plan::{FILES_FIELD, set_of_table, without};
+use crate::flow::plan::{FILES_FIELD, GivenValues, PlanningError, set_of_table, without};
 use crate::flow::{DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask};
 use crate::reasons::CodedReason;
 use crate::task::request::TaskRequest;
@@ -56,12 +55,12 @@ pub struct FlowTaskView {
 /// # Errors
 /// Says what is wrong, and where in the body.
 pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
-    parse_stored_flow(bytes, None)
+    parse_flow_with(bytes, GivenValues::Words)
 }
 
-/// The same for the flow of a schedule with this [meaning](crate::catalog::ScheduleSpec::meaning).
+/// The same, with this meaning for the values of `each` and `set`.
 #[doc(hidden)]
-pub fn parse_stored_flow(bytes: &[u8], meaning: Option<NodeRelease>) -> Result<FlowPlan, InvalidRequest> {
+pub fn parse_flow_with(bytes: &[u8], given_values: GivenValues) -> Result<FlowPlan, InvalidRequest> {
     let invalid = |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
     let text = std::str::from_utf8(bytes).map_err(|error| InvalidRequest::new("body", error.to_string()))?;
     let root = DocumentNode::read(FlowFormat::Json, text).map_err(invalid)?;
@@ -69,8 +68,8 @@ pub fn parse_stored_flow(bytes: &[u8], meaning: Option<NodeRelease>) -> Result<F
     let (root, files) = without(root, FILES_FIELD);
     let set = set.map_or(Ok(BTreeMap::new()), |set| set_of_table(&set)).map_err(invalid)?;
     let definition = FlowDefinition::new(&root).map_err(invalid)?;
-    let plan = if meaning == Some(NodeRelease::V0_2) { FlowPlan::with_values_as_text } else { FlowPlan::new };
-    plan(&definition, &set).and_then(|plan| plan.with_files(files.as_ref())).map_err(invalid)
+    let plan = FlowPlan::with_values(&definition, &set, given_values).map_err(PlanningError::into_file_error);
+    plan.and_then(|plan| plan.with_files(files.as_ref())).map_err(invalid)
 }
 
 /// Creates the requests for a flow's tasks, in the flow's order. Validates everything except device names.

@@ -76,6 +76,7 @@ pub enum TroubleKind {
     ServiceStarting,
     UpdateWithdrawn,
     FilesWithoutVolume,
+    DefinitionOutdated,
     VolumeUnavailable,
     VolumeUncopied,
     VolumeSetAside,

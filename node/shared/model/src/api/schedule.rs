@@ -108,7 +108,7 @@ pub struct ScheduleView {
     /// Seconds after its due time from which a run that has not ended is late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<f64>,
-    /// The device that added it; unknown if an older version stored it.
+    /// The device that added it, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub added_by: Option<String>,
     /// When it was added.
@@ -117,6 +117,9 @@ pub struct ScheduleView {
     /// The trouble that it is in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<ScheduleTrouble>,
+    /// An early release has stored it, and its commands follow other rules now. `doctor` says which.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outdated: bool,
     /// The work in short, for people.
     pub runs: String,
     /// The next due times, at most five.

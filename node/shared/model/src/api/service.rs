@@ -132,6 +132,9 @@ pub struct ServiceView {
     /// Why it is not published, or that a program was killed before it had ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// An early release has stored it, and its commands follow other rules now. `doctor` says which.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outdated: bool,
     /// From where, when and why replicas have moved within the last day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<String>,

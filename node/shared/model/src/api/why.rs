@@ -98,7 +98,7 @@ pub struct ExplainRowView {
     /// The task's data that it would have to fetch first; missing if it has all, or if the task has little.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fetch: Option<FetchView>,
-    /// The speed of its fastest core, where 100 is ordinary. Older versions have none.
+    /// The speed of its fastest core, where 100 is ordinary, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub speed: Option<u32>,
     /// Its bonus for being faster than other devices, up to 0.6; missing if it has none.

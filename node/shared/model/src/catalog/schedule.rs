@@ -1,8 +1,8 @@
 //! The stored form of schedules and of their logs. Devices of other versions read and write it, too.
 
-use crate::compat::NodeRelease;
 use crate::schedule::DueTimes;
 use crate::states::{SkippedRun, StateWord};
+use crate::stored_forms::DefinitionForm;
 use crate::task::request::number::InvalidRequest;
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub struct ScheduleSpec {
     pub id: String,
     /// The due times.
     pub when: String,
-    /// The time zone, followed by the [mark](crate::compat::NodeRelease::schedule_mark) of the release that the work needs.
+    /// The time zone, followed by the [mark](crate::capabilities::NodeRelease::schedule_mark) of the release that the work needs.
     pub zone: String,
     /// The word for the treatment of missed due times.
     pub missed: String,
@@ -38,25 +38,15 @@ pub struct ScheduleSpec {
     /// The name of the device that added it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub added_by: Option<String>,
-    /// A release before 0.3.0 has defined it, so its commands keep the meaning that they had then.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub before_0_3: bool,
+    /// The rules by which it was defined.
+    #[serde(rename = "before_0_3", default, skip_serializing_if = "DefinitionForm::is_current")]
+    pub form: DefinitionForm,
 }
 
 impl ScheduleSpec {
     /// The name of the time zone.
     pub fn zone_name(&self) -> &str {
         crate::capabilities::without_schedule_mark(&self.zone)
-    }
-
-    /// The release whose rules the runs follow; `None` if each device that submits one applies its own.
-    pub fn meaning(&self) -> Option<NodeRelease> {
-        // The mark outlasts a pause on 0.2.0, which stores the schedule as its own.
-        if self.zone.ends_with(NodeRelease::V0_3.schedule_mark()) {
-            Some(NodeRelease::V0_3)
-        } else {
-            self.before_0_3.then_some(NodeRelease::V0_2)
-        }
     }
 
     /// Pauses the schedule or ends its pause, at a time in milliseconds since 1970.

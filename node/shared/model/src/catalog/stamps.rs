@@ -1,13 +1,11 @@
 //! The stored form of the stamps by which the versions of an entry are merged, and of removals. Both are labels of the
-//! task, which earlier releases ignore. A removal has no name, so that they do not take it for an entry.
+//! task. A removal has no name, so that no reader takes it for an entry.
 
-use super::{SCHEDULE_KEPT_AS, ScheduleSpec};
-use crate::serve::ServiceSpec;
+use crate::stored_forms::implied_stamps;
 use crate::task::metadata::TaskMetadata;
 use rc_node_base::names::composed;
 use rc_scheduler::TaskId;
 use rc_scheduler::catalog::{EntryStamps, EntryVersion};
-use rc_scheduler::service::DEFINITION_TYPE;
 use std::collections::BTreeMap;
 
 const STAMPS_LABEL: &str = "stamps";
@@ -33,12 +31,13 @@ pub fn version_of(task: TaskId, task_type: &str, extra: &[u8]) -> Option<(String
     let is_removal = removed.is_some();
 
     let name = removed.or_else(|| name.read())?;
-    let stamps = labels.get(STAMPS_LABEL).and_then(|text| parse(text)).or_else(|| implied(task, task_type, extra))?;
+    let stamps =
+        labels.get(STAMPS_LABEL).and_then(|text| parse(text)).or_else(|| implied_stamps(task, task_type, extra))?;
     Some((composed(&name), EntryVersion { task, stamps, is_removal }))
 }
 
-/// Whether a version has stamps, which all releases since 0.3.0 write.
-pub(super) fn has_stamps(extra: TaskMetadata<'_>) -> bool {
+/// Whether a version has stamps.
+pub(crate) fn has_stamps(extra: TaskMetadata<'_>) -> bool {
     extra.labels.read().is_some_and(|labels| labels.contains_key(STAMPS_LABEL))
 }
 
@@ -46,15 +45,4 @@ pub(super) fn has_stamps(extra: TaskMetadata<'_>) -> bool {
 fn parse(text: &str) -> Option<EntryStamps> {
     let mut numbers = text.split(' ').map(|number| number.parse().ok());
     Some(EntryStamps { defined: numbers.next()??, revision: numbers.next()??, set: numbers.next()?? })
-}
-
-/// The stamps of a version that an earlier release has stored.
-fn implied(task: TaskId, task_type: &str, extra: &[u8]) -> Option<EntryStamps> {
-    let metadata = TaskMetadata::decode(extra).metadata;
-    let (defined, set) = match task_type {
-        SCHEDULE_KEPT_AS => metadata.read_as().map(|it: ScheduleSpec| (it.begun_ms, it.after_ms))?,
-        DEFINITION_TYPE => metadata.read_as().map(|it: ServiceSpec| (it.revision, it.version))?,
-        _ => (task.wall_ms(), 0),
-    };
-    Some(EntryStamps { defined, revision: defined, set })
 }

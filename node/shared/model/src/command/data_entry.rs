@@ -98,8 +98,8 @@ pub fn without_login(url: &str) -> String {
     }
 }
 
-/// Whether version 0.2.0 would refuse a URL.
-pub(crate) fn has_later_parts(url: &str) -> bool {
+/// Whether a URL has a login, or a fragment other than its checksum.
+pub(crate) fn has_login_or_options(url: &str) -> bool {
     let fragment = url.split_once('#').map(|(_, fragment)| fragment);
     without_login(url) != url || fragment.is_some_and(|it| !it.starts_with("sha256=") || it.contains('&'))
 }

@@ -86,7 +86,7 @@ pub struct CommandPayload<'a> {
     /// The service in one of whose replicas it runs.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub service: LazyField<'a, String>,
-    /// `true` with `command`; older devices need it.
+    /// `true` with `command`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub shell: LazyField<'a, bool>,
     /// A copy of a volume's files, as `NAME:DIR`.

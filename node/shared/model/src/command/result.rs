@@ -13,12 +13,17 @@ pub const KEPT_FIELD: &str = "workdir_kept";
 #[doc(hidden)]
 pub const HINT_FIELD: &str = "hint";
 
+/// Ends the entry of a symbolic link in `files_skipped`. Stored results without `files_skipped_kinds` are read by it.
+pub const SKIPPED_LINK: &str = "is a symbolic link";
+/// Ends the entry of a pipe or a socket there.
+pub const SKIPPED_SPECIAL: &str = "is not a regular file";
+
 /// The reason for which an entry of `files_skipped` has stayed on its device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum SkipKind {
-    /// It is a symbolic link. Clients up to 0.2.0 do not read the links in `files_details`.
+    /// It is a symbolic link, which `files_details` may list, too.
     Link,
     /// It has no content to lose, like a pipe or a socket.
     Special,
@@ -86,7 +91,7 @@ pub struct ResultFiles {
     /// The content of small ones among them, which have no blobs.
     #[serde(rename = "files_inline", skip_serializing_if = "InlineFiles::is_empty")]
     pub inline: InlineFiles,
-    /// Whether there are more. Older versions read this field, and do not know the following ones.
+    /// Whether there are more.
     #[serde(rename = "files_omitted", skip_serializing_if = "Option::is_none")]
     pub omitted: Option<bool>,
     /// All files besides the first ones, and those whose names are not UTF-8.
@@ -95,13 +100,13 @@ pub struct ResultFiles {
     /// Files that stayed on the device, with the reason.
     #[serde(rename = "files_skipped", skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<String>,
-    /// The kind of each of those; empty from a version before 0.6.0.
+    /// The kind of each of those. A stored result may lack them.
     #[serde(rename = "files_skipped_kinds", skip_serializing_if = "Vec::is_empty")]
     pub skipped_kinds: Vec<SkipKind>,
     /// The limit because of which files are missing.
     #[serde(rename = "files_limit", skip_serializing_if = "Option::is_none")]
     pub limit: Option<String>,
-    /// Modes, dates, directories and removals; `None` from an older version.
+    /// Modes, dates, directories and removals. A stored result may lack them.
     #[serde(rename = "files_details", skip_serializing_if = "Option::is_none")]
     pub details: Option<OutputDetails>,
     /// For a command with `here`: the first directories whose changes are no results, such as `.git`.
@@ -166,7 +171,7 @@ impl ResultFiles {
 
     fn stayed_with_kinds(&self) -> impl Iterator<Item = (&String, SkipKind)> {
         let entries = self.skipped.iter().enumerate().map(|(at, entry)| {
-            (entry, self.skipped_kinds.get(at).copied().unwrap_or_else(|| crate::compat::skip_kind(entry)))
+            (entry, self.skipped_kinds.get(at).copied().unwrap_or_else(|| crate::stored_forms::skip_kind(entry)))
         });
         entries.filter(|(_, kind)| *kind != SkipKind::Link || self.links().is_empty())
     }
@@ -182,7 +187,7 @@ impl ResultFiles {
         self.blobs().filter(|hash| !self.inline.contains(hash))
     }
 
-    /// Whether files are missing without an archive that holds them, as older versions leave it.
+    /// Whether files are missing without an archive that holds them.
     pub fn lacks_archive(&self) -> bool {
         self.omitted == Some(true) && self.archive.is_none()
     }
@@ -199,7 +204,7 @@ mod tests {
         let entries = ["a is not a regular file", "b has other words"];
         let kinds = ["of_a_later_version", "special"];
         assert_eq!(lost(json!({ "files_skipped": entries, "files_skipped_kinds": kinds })), entries[..1]);
-        assert_eq!(lost(json!({ "files_skipped": entries })), entries[1..], "an older device has only words");
+        assert_eq!(lost(json!({ "files_skipped": entries })), entries[1..], "a stored result has only words");
     }
 
     #[test]

@@ -164,16 +164,6 @@ impl FlowPlan {
         Ok(plan)
     }
 
-    /// Plans a flow as releases before 0.3.0 did: each value is a part of the script that uses it.
-    pub(crate) fn with_values_as_text(
-        definition: &FlowDefinition,
-        set: &BTreeMap<String, DocumentNode>,
-    ) -> Result<Self, FlowFileError> {
-        let mut planner = FlowPlanner { protects_values: false, ..FlowPlanner::new(definition) };
-        planner.variables.extend(set.clone());
-        planner.plan()
-    }
-
     /// Plans a flow whose variables need not have values yet, to check the rest of it.
     ///
     /// # Errors
@@ -206,7 +196,6 @@ struct FlowPlanner<'a> {
     /// The length of some list is not known yet.
     has_open_list: bool,
     /// See [`script_values`].
-    protects_values: bool,
     given_values: GivenValues,
 }
 
@@ -232,7 +221,6 @@ impl<'a> FlowPlanner<'a> {
             bytes: 0,
             allows_gaps: false,
             has_open_list: false,
-            protects_values: true,
             given_values: GivenValues::Words,
         }
     }
@@ -349,10 +337,7 @@ impl<'a> FlowPlanner<'a> {
 
                 let value_of = |name: &str| own.get(name).or(self.variables.get(name));
                 let is_given = |name: &str| own.contains_key(name) || self.set.contains(name);
-                let mut payload = match self.protects_values {
-                    true => script_values::protected(&field.value, value_of, is_given, self.given_values)?,
-                    false => field.value.clone(),
-                };
+                let mut payload = script_values::protected(&field.value, value_of, is_given, self.given_values)?;
                 local_files::add_url_secrets(&mut payload);
                 self.value(&payload, &own, !uses.is_empty(), true)?
             } else {

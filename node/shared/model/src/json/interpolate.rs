@@ -166,11 +166,6 @@ pub fn splits_quoted_result(json: &str, left: &BTreeMap<String, String>) -> bool
     matches!(protected_results(json, words), Ok(Some(_)))
 }
 
-/// Whether a command's script uses a result as a value.
-pub(crate) fn has_result_in_script(json: &str) -> bool {
-    !matches!(protected_results(json, |_| Some("'$(a)".to_owned())), Ok(None))
-}
-
 fn protected_results(
     json: &str,
     text_of: impl Fn(&ResultReference) -> Option<String>,
@@ -278,12 +273,9 @@ struct DependencyOutput<'a> {
 impl DependencyOutput<'_> {
     const STREAMS: [&'static str; 2] = ["stdout", "stderr"];
 
-    /// Whether a part was truncated. Older versions do not report which streams were.
+    /// Whether a part was truncated.
     fn is_cut(&self, name: &str) -> bool {
-        match &self.cut[..] {
-            [] => self.truncated && Self::STREAMS.contains(&name),
-            cut => cut.iter().any(|cut| cut == name),
-        }
+        crate::stored_forms::is_cut(name, self.truncated, &self.cut)
     }
 
     /// Whether a stream is not text.
@@ -450,7 +442,7 @@ mod tests {
         for whole in ["stderr", "result.stderr", "result.return_code"] {
             assert!(fill(&format!("\"{{{{tasks.a.{whole}}}}}\""), &of_stdout, 1_000).is_ok(), "{whole}");
         }
-        // Older versions do not report which stream was truncated.
+        // A stored result may not say which stream was truncated.
         assert!(matches!(fill("\"{{tasks.a.stdout}}\"", &body(""), 1_000), Err(InterpolationError::Cut(_))));
         assert_eq!(fill("\"{{tasks.a.result.return_code}}\"", &body(""), 1_000).as_deref(), Ok("0"));
         let of_result = body(r#","cut":["result"]"#);

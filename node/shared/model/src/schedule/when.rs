@@ -77,8 +77,8 @@ fn day_list(text: &str) -> Result<String, String> {
     Ok(if DAYS.iter().all(|day| names.contains(day)) { "*".to_owned() } else { names.join(",") })
 }
 
-/// Reads a date with a time, and with an offset or a zone of its own. Older versions ignore such a zone, so the result
-/// has its offset.
+/// Reads a date with a time, and with an offset or a zone of its own. A stored date is read without its zone, so the
+/// result has its offset.
 fn date(text: &str) -> Result<String, String> {
     let in_brackets = text.strip_suffix(']').and_then(|text| text.rsplit_once('['));
     let is_zone = |(_, word): &(&str, &str)| word.starts_with(char::is_alphabetic) && time_zone::named(word).is_ok();

@@ -40,7 +40,7 @@ pub struct TaskMetadata<'a> {
     /// In the first task of a batch: the fields of the batch.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub batch: LazyField<'a, BatchHead>,
-    /// `false`: the task's files are not kept with its record. Older versions keep them in any case.
+    /// `false`: the task's files are not kept with its record.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) keep_files: LazyField<'a, bool>,
     /// The time after which the task must not start any more, in milliseconds since 1970.

@@ -155,10 +155,10 @@ pub struct TaskRequest {
     #[serde(skip)]
     #[doc(hidden)]
     pub tolerates_limits: bool,
-    /// For the run of a schedule: its [meaning](crate::catalog::ScheduleSpec::meaning).
+    /// For the run of a schedule: `checkpoint` names a directory, whatever its ending.
     #[serde(skip)]
     #[doc(hidden)]
-    pub meaning: Option<crate::compat::NodeRelease>,
+    pub has_only_directory_checkpoints: bool,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -287,8 +287,8 @@ impl TaskRequest {
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
 
         let mut capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
-        if self.meaning == Some(crate::compat::NodeRelease::V0_2) {
-            // Each checkpoint was a directory.
+        if self.has_only_directory_checkpoints {
+            // The device that runs the task sees from this that its checkpoint is no file.
             capabilities.retain(|name| *name != crate::capabilities::VOLUME_CAPABILITY);
         }
 

@@ -13,8 +13,8 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The variable in a command's `env` with the time for which its process stays. It is not a field of the payload,
-/// because older versions refuse unknown fields, and shall run the command in a process of its own.
+/// The variable in a command's `env` with the time for which its process stays. A device that keeps no process
+/// ignores it.
 pub const WARM_VARIABLE: &str = "RCNODE_WARM";
 
 /// The fields of a command's payload in which the tasks of one process may differ. The files in `inline` are also named

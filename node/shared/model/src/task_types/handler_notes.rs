@@ -1,5 +1,5 @@
 //! The notes in a device's record about the owner's task types: the version of each handler, and the workers that have
-//! stopped. Older versions have no such notes, and pass them on.
+//! stopped.
 
 use rc_scheduler::Capacity;
 use std::collections::BTreeMap;

@@ -66,7 +66,7 @@ impl VolumeUse {
         })
     }
 
-    /// Whether it has several paths or an absolute one, which releases before 0.5.0 cannot provide.
+    /// Whether it has several paths or an absolute one.
     pub fn has_parts(&self) -> bool {
         self.dir.has_root() || !self.further.is_empty()
     }

@@ -4,9 +4,9 @@
 pub(super) mod exit;
 pub(super) mod kill_watch;
 pub(super) mod launch_error;
-pub(super) mod layout_hints;
 pub(super) mod memory;
 pub(super) mod missing;
+pub(super) mod path_hints;
 pub(super) mod placeholders;
 pub(super) mod silenced;
 mod stubs;

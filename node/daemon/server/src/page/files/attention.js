@@ -71,6 +71,7 @@ function words(trouble) {
       t("The service {0} has files outside of a volume", name),
       t("To keep its files, add it with `--volume NAME:DIR`."),
     ],
+    definition_outdated: [trouble.title, trouble.advice],
     volume_unavailable: [
       t("The volume {0} is not available", name),
       trouble.remedy_device ? t("Bring its device back, or continue elsewhere.") : trouble.advice,

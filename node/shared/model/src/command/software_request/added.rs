@@ -1,5 +1,5 @@
 //! The mark of software that a client has added to a command by itself. It is spelled as a preference for a package that
-//! does not exist, which earlier releases accept and ignore. It is no part of a [request](super::SoftwareRequest).
+//! does not exist, so that no device installs anything for it. It is no part of a [request](super::SoftwareRequest).
 
 /// The start of the mark's entry in `with`.
 pub const ADDED_MARK: &str = "prefer:rc-node.added=";

@@ -25,6 +25,8 @@ pub enum GivenValues {
     Words,
     /// A value is part of one word, and the shell reads nothing into it.
     Text,
+    /// A value is a part of the script, like the flow's own `variables`. Only for values that a schedule stores.
+    Script,
 }
 
 /// A payload whose scripts have the variables filled in whose values need protection. `is_given`: the value of this
@@ -41,6 +43,7 @@ pub(super) fn protected<'a>(
         GivenValues::Text => (files.contains(name) || is_given(name)).then_some(ValueSource::Cells),
         GivenValues::Words if files.contains(name) => Some(ValueSource::Lines),
         GivenValues::Words => is_given(name).then_some(ValueSource::Words),
+        GivenValues::Script => None,
     };
 
     let mut payload = payload.clone();

@@ -1,7 +1,7 @@
 //! Lists the fields that a type deserializes, by asking its own `Deserialize` implementation, so that the list is
-//! always complete. Also reads a struct from a list of values, as 0.1.0 did.
+//! always complete. Also reads the objects inside a request.
 
-use crate::compat;
+use crate::stored_forms::fields_of_list;
 use serde::de::value::{Error, MapAccessDeserializer};
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Unexpected, Visitor};
 use serde_json::Value;
@@ -45,7 +45,7 @@ pub(crate) fn fields_of<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     fields
 }
 
-/// Reads a struct from an object, or `None` from `null`. A list fills the fields that 0.1.0 had, by position.
+/// Reads a struct from an object, or `None` from `null`. The work of a stored schedule may have a list instead.
 pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
     struct ObjectVisitor<T>(PhantomData<T>);
     impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
@@ -62,11 +62,12 @@ pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: 
         /// PHP and Lua also write an empty object as an empty list.
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Option<T>, A::Error> {
             let refusal = || A::Error::invalid_type(Unexpected::Seq, &self);
-            let mut names = fields_of::<T>().iter().filter(|name| compat::has_position(name));
-            let mut fields = serde_json::Map::new();
-            while let Some(value) = items.next_element::<Value>()? {
-                fields.insert((*names.next().ok_or_else(refusal)?).to_owned(), value);
+            let mut values = Vec::new();
+            while let Some(value) = items.next_element()? {
+                values.push(value);
             }
+
+            let fields = fields_of_list(fields_of::<T>(), values).ok_or_else(refusal)?;
             T::deserialize(Value::Object(fields)).map(Some).map_err(|_| refusal())
         }
     }
@@ -95,21 +96,5 @@ mod tests {
         }
         assert_eq!(fields_of::<Some>(), ["one", "other"]);
         assert!(fields_of::<Vec<u8>>().is_empty());
-    }
-
-    #[test]
-    fn a_list_has_the_positions_of_the_first_releases() {
-        let read = |fields: &str| {
-            let task: crate::task::request::TaskRequest =
-                serde_json::from_str(&format!(r#"{{"task_type": "echo", {fields}}}"#)).unwrap();
-            format!("{task:?}")
-        };
-        let listed = r#""retry": [5, null, null, null, null, 2], "sandbox": [true, null, [], null, null, null, 50],
-            "requirements": [2, 4, null, null, null, null, null, ["a"], null, null, false, true, null, null, null, [],
-                false, [], [], null, 7]"#;
-        let named = r#""retry": {"max_retries": 5, "crash_limit": 2}, "sandbox": {"allow_network": true, "cpu_limit": 50},
-            "requirements": {"min_cpu_cores": 2, "min_memory_gb": 4, "required_tags": ["a"], "requires_internet": true,
-                "max_retries": 7}"#;
-        assert_eq!(read(listed), read(named));
     }
 }

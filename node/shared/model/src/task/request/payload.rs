@@ -11,8 +11,8 @@ const CHECKED_BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX;
 /// The start of a placeholder that becomes a value of any type when the task starts.
 const PLACEHOLDER: &str = "{{tasks.";
 
-/// Adds `"shell": true` to a command line without it, as Retire-Cluster's programs write it: older devices need it.
-/// `None` if nothing is missing.
+/// Adds `"shell": true` to a command line without it, as Retire-Cluster's programs write it. The id of a task with a key
+/// depends on that. `None` if nothing is missing.
 pub(crate) fn completed(task_type: &str, payload: &RawValue) -> Option<Box<RawValue>> {
     #[derive(Deserialize)]
     struct CommandLine {

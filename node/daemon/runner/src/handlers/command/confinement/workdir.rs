@@ -34,15 +34,15 @@ impl CommandHandler {
     /// The directories for a command: new ones, or spare ones that are as good as new. A `folder` that returns gets the
     /// path that it had.
     pub(crate) async fn work_dir(&self, ctx: &TaskContext, folder: Option<&str>) -> Result<WorkDir, TaskError> {
-        let is_old = ctx.settings().scope.has_old_layout;
+        let is_single = ctx.settings().scope.has_single_directory;
         let volume = ctx.settings().scope.volume.as_deref().or(folder);
-        let layout = if is_old { TaskDirs::single } else { TaskDirs::nested };
+        let layout = if is_single { TaskDirs::single } else { TaskDirs::nested };
         let new = WorkDir::create(&self.work_root, self.shelter.other_user(), layout, volume);
 
         // Without a sandbox, a process may outlive its command.
         #[cfg(target_os = "linux")]
         if self.shelter.tier() > rc_node_sandbox::SandboxTier::Limits
-            && !is_old
+            && !is_single
             && volume.is_none()
             && self.spare_dirs.note_start()
         {

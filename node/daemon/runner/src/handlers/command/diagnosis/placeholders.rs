@@ -353,7 +353,7 @@ pub(crate) fn may_get_placeholders(ctx: &TaskContext, command: &CheckedCommand) 
     // A checkpoint or a volume would keep what the attempt has done without its program.
     let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
     let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");
-    let is_excluded = cfg!(windows) || keeps_state || has_own_path || ctx.settings().scope.has_old_layout;
+    let is_excluded = cfg!(windows) || keeps_state || has_own_path || ctx.settings().scope.has_single_directory;
     let reruns = &ctx.settings().reruns;
     !is_excluded && command.may_move() && reruns.may_get_placeholders && reruns.submitter.is_some()
 }

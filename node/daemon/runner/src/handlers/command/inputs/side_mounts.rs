@@ -2,7 +2,7 @@
 //! the folder of `--here` at `~/FOLDER`, and data from `/tmp` in `/tmp`. Both are mounts, because `find`, `tar` and `du`
 //! would not follow a link.
 //!
-//! Up to 0.5.0 nothing was at these paths, and lines rely on that. So the node watches the command's system calls, and
+//! A line may rely on these paths being free. So the node watches the command's system calls, and
 //! steps in before one of them fails or deletes the user's files. For the folder `~/app`:
 //!
 //! | the command | the node sees | and |
@@ -185,12 +185,10 @@ impl CommandHandler {
         mounts.retain(|mount| !self.was_hindered_by(ctx, &mount.shown));
 
         if !mounts.is_empty() {
-            let reruns = &ctx.settings().reruns;
             // A kept folder is no mere copy, and the end of an attempt does not show what it wanted of its data.
             let is_close = inputs.kept_folder_dir.is_some()
                 || !mounts.iter().all(|mount| mount.guard.as_ref().is_some_and(FolderGuard::sees_listings))
                 || !may_run_again(ctx, payload)
-                || (reruns.is_streamed && reruns.has_older_client)
                 || self.mount_lessons.has(ctx, &MountLesson::CloseWatch);
             let watcher = Arc::new(MountWatcher::new(mounts, is_close));
             let links = link_neighbours(&inputs).unwrap_or_default();

@@ -21,7 +21,7 @@ use crate::handlers::command::CommandHandler;
 use crate::handlers::command::diagnosis::exit::{ExitDiagnosis, ExitFacts, diagnose};
 use crate::handlers::command::diagnosis::kill_watch::KillFinding;
 use crate::handlers::command::diagnosis::memory::SystemKills;
-use crate::handlers::command::diagnosis::{layout_hints, missing, surroundings, unequipped};
+use crate::handlers::command::diagnosis::{missing, path_hints, surroundings, unequipped};
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
 use crate::handlers::command::supervision::supervise::{CommandEnd, CommandEndCause};
 use crate::handlers::command::supervision::watch::ExceededLimit;
@@ -213,12 +213,12 @@ impl CommandHandler {
         // Test runners report errors on their standard output.
         let of_sandbox = |text| surroundings::sandbox_hint(self.shelter.tier(), has_network, text);
         let likely = || {
-            let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
+            let of_path = path_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
             let of_image = payload.software.has_image().then(|| surroundings::image_hint(stderr)).flatten();
-            of_layout
+            of_path
                 .or_else(|| of_image.or_else(|| of_sandbox(stderr)).or_else(|| of_sandbox(stdout)).map(str::to_owned))
         };
-        let hint = hint.map(str::to_owned).or_else(|| layout_hints::backslash_hint(&payload.argv, &inputs));
+        let hint = hint.map(str::to_owned).or_else(|| path_hints::backslash_hint(&payload.argv, &inputs));
         let hint = hint.or_else(|| cause.is_none().then(likely)?);
         result.output.missing = missing;
 

@@ -105,7 +105,7 @@ pub(crate) async fn store_outputs(
             executable: (mode & 0o100 != 0).then_some(true),
             path: String::from_utf8_lossy(&path_bytes(&path)).into_owned(),
         });
-        // Not in the entry, because older versions refuse an entry of `in` with further fields.
+        // Not in the entry, because it may be passed on as an entry of `in`, which takes no further fields.
         search.details.files.push(FileDetails { mode: Some(mode), modified_ns, ..FileDetails::default() });
     }
 

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use rc_node_base::file_details::{BytePath, FileDetails, FileLink, OutputDetails, out_matches, to_nanoseconds};
 use rc_node_base::windows_names::path_bytes;
 use rc_node_model::command::result::SkipKind;
-use rc_node_model::compat::{SKIPPED_LINK, SKIPPED_SPECIAL};
+use rc_node_model::command::result::{SKIPPED_LINK, SKIPPED_SPECIAL};
 use rc_node_model::task_types::folder::{ALL_CHANGES, is_git_reference};
 use rc_node_sandbox::NESTED_WORK;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};

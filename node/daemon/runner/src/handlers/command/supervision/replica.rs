@@ -80,8 +80,8 @@ impl ReplicaRun<'_> {
         surroundings::image_hint(&stderr)
     }
 
-    /// Whether a program that has just failed was written for empty directories, as a service with an image had them up to
-    /// 0.5.0: it could not create something in the image's directory or home.
+    /// Whether a program that has just failed was written for empty directories: it could not create something in the
+    /// image's directory or home.
     fn needs_empty_dirs(&self) -> bool {
         if !self.inputs.are_image_dirs_optional {
             return false;

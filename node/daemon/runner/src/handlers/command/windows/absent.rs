@@ -1,6 +1,6 @@
 //! Takes the place of the modules for what commands do not have on Windows: installed software, checkpoints, terminals
 //! and warm processes. The device lists no permission for the first three, so it gets no task that needs them. A warm
-//! command starts anew for each task, as on an older device.
+//! command starts anew for each task.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};

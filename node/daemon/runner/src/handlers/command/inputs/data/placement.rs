@@ -76,7 +76,7 @@ impl DataPlacement {
     /// The placement for a command with this [text](command_text); `None` if the link stays.
     pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
         let needs_files = cfg!(windows) || notices_symbolic_links(text);
-        if !needs_files && ctx.settings().scope.has_old_layout {
+        if !needs_files && ctx.settings().scope.has_single_directory {
             return None;
         }
         if self.view.kind != DataKind::Directory && notices_hard_links(text) {

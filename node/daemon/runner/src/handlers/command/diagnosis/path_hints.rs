@@ -1,5 +1,4 @@
-//! Recognises that a command has failed because one of its files is not where, or what, it expects. Each hint names the
-//! spelling that gives the command the layout that it had in 0.2.0.
+//! Recognises that a command has failed because one of its files is not what it expects, or was named or saved on Windows.
 
 use std::path::Path;
 
@@ -10,9 +9,6 @@ use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::checkpoint::CheckpointOptions;
 
 use crate::handlers::command::inputs::files::WorkDirSnapshot;
-
-/// Most inputs that are searched for in the errors.
-const INPUTS_MAX: usize = 256;
 
 /// Names the scripts of a command that were saved on Windows. A shell takes the CR for a part of each line's last word, and
 /// may even succeed.
@@ -53,29 +49,26 @@ pub(crate) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptio
         return Some(format!("--checkpoint {path} is a single file; for a directory, write --checkpoint {path}/"));
     }
     let mut data = inputs.data_paths.iter().filter(|_| inputs.volume.is_none());
-    if let Some(path) = data.find(|path| reports(PathError::ReadOnly, path)) {
-        return Some(format!("{} of --data cannot be changed, moved or removed; --in gives a copy", path.display()));
-    }
+    let path = data.find(|path| reports(PathError::ReadOnly, path))?;
+    Some(format!("{} of --data cannot be changed, moved or removed; --in gives a copy", path.display()))
+}
 
-    // In a folder, every file is where the user has it.
-    let mut paths =
-        inputs.data_paths.iter().chain(inputs.files.keys()).take(INPUTS_MAX).filter(|_| inputs.folder.is_none());
-    paths.find_map(|path| {
-        let name = Path::new(path.file_name()?);
-        let shown = path.display();
-        let tmp_dirs = [Path::new("/tmp"), Path::new("/rc-node/tmp"), &inputs.dirs.tmp];
-        if tmp_dirs.iter().any(|dir| reports(PathError::Missing, &dir.join(path)))
-            || reports(PathError::SymbolicLink, path)
-        {
-            let spelling = "use its relative path, or begin with `export HOME=$PWD TMPDIR=$PWD`";
-            Some(format!("{shown} is in the work directory, which is neither ~ nor /tmp; {spelling}"))
-        } else if name != path
-            && reports(PathError::Missing, name)
-            && inputs.files.get(path).is_none_or(|it| it.in_tree.is_none())
-        {
-            Some(format!("the input is at {shown}; for its short name, send it as {shown}:{}", name.display()))
-        } else {
-            None
-        }
-    })
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handlers::command::confinement::home::TaskDirs;
+    use rc_node_model::task_types::command::CheckedCommand;
+
+    #[test]
+    fn a_hint_needs_an_error_about_the_checkpoint_or_the_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut inputs = WorkDirSnapshot::new(TaskDirs::single(dir.path()), None, 0o022).unwrap();
+        inputs.data_paths.extend([std::path::PathBuf::from("films")]);
+        let command = CheckedCommand::read(&serde_json::json!({ "argv": ["a"], "checkpoint": "model.ckpt" })).unwrap();
+        let hint_for = |stderr| hint(&inputs, command.checkpoint.as_ref(), stderr).unwrap_or_default();
+
+        assert!(hint_for("sh: model.ckpt/step: No such file or directory").ends_with("--checkpoint model.ckpt/"));
+        assert!(hint_for("rm: cannot remove 'films/a': Read-only file system").starts_with("films of --data"));
+        assert_eq!(hint_for("rm: cannot remove 'other': Read-only file system"), "");
+    }
 }
