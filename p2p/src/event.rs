@@ -68,6 +68,16 @@ pub enum NetworkEvent {
         /// Replaces the addresses reported before.
         addresses: Vec<Multiaddr>,
     },
+    /// A member runs a release before [`RELEASE_MIN`](crate::RELEASE_MIN), so its connection was refused. Comes for each
+    /// such connection, which is at least once a minute while the member runs and can be reached.
+    Outdated {
+        /// The member.
+        peer: PeerId,
+        /// Its release, such as `0.5.0`.
+        version: String,
+        /// The remote address: the one that was dialled, or the one it connected from.
+        address: Multiaddr,
+    },
     /// This node refused the peer at this address, or was refused by it.
     Rejected {
         /// The remote address.

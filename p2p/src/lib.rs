@@ -23,7 +23,7 @@
 //!
 //! [`start`] spawns one tokio task that owns the libp2p swarm. The [`NetworkClient`] sends frames to one member, or
 //! broadcasts with gossipsub, and the [`EventReceiver`] yields frames and events. A peer must prove its membership on
-//! every connection before any protocol runs.
+//! every connection before any protocol runs, and it must run [`RELEASE_MIN`] or a later release.
 //!
 //! The crate does not know tasks, device records or leases, and it writes nothing to disk: the caller saves
 //! [`NetworkEvent::Addresses`] and passes them to the next run in [`NetworkConfig::known`].
@@ -55,6 +55,7 @@ pub mod parsers;
 mod paths;
 mod reachability;
 mod relay;
+mod release;
 mod stats;
 mod swarm;
 mod ticket;
@@ -80,6 +81,7 @@ pub use membership::{
 };
 pub use paths::resolver::look_up_host;
 pub use rc_membership as statements;
+pub use release::{RELEASE_MIN, is_outdated};
 pub use stats::{NetworkStats, PeerStats, SlowHandshake};
 pub use swarm::start;
 pub use ticket::{JoinTicket, TICKET_ADDRESSES_MAX, TicketError, WordsTicket};

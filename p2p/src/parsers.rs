@@ -17,6 +17,7 @@ pub const ALL: &[(&str, NetworkFuzzTarget)] = &[
     ("link_frames", crate::link::frame::fuzz),
     ("membership", fuzz::secret_proof),
     ("certified_handshake", fuzz::certified),
+    ("identify", crate::transport::release_check::fuzz),
     ("invitation", fuzz::invitation),
     ("statements", fuzz::signed_statements),
     ("typed_words", fuzz::typed_words),

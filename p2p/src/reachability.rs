@@ -48,6 +48,8 @@ const HANG_UP_PAUSE: Duration = Duration::from_millis(4);
 /// Failures in a row after which the pause grows by [`SLOW_FACTOR`].
 const SLOW_AFTER_FAILURES: u32 = 24;
 const SLOW_FACTOR: u32 = 6;
+/// Pause between the dials to an outdated member. Once upgraded, the member usually dials this node first.
+const OUTDATED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The source of an address, which decides how useful it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -256,7 +258,15 @@ impl ReachabilityTable {
 
     /// Pauses the dials to a peer that failed the membership proof or was revoked. A connected peer is not affected.
     pub(crate) fn quarantine(&mut self, peer: PeerId, now: Instant) {
-        let until = now + self.limits.foreign_pause;
+        self.quarantine_until(peer, now + self.limits.foreign_pause, now);
+    }
+
+    /// Pauses the dials to a member whose release is too old.
+    pub(crate) fn outdated(&mut self, peer: PeerId, now: Instant) {
+        self.quarantine_until(peer, now + OUTDATED_PAUSE, now);
+    }
+
+    fn quarantine_until(&mut self, peer: PeerId, until: Instant, now: Instant) {
         if let Some(entry) = self.entry(peer, now).filter(|entry| entry.state != DialState::Connected) {
             entry.state = DialState::Quarantined { until };
         }

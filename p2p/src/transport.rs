@@ -1,5 +1,5 @@
-//! Builds a connection: TCP or a stream through a relay, Noise, membership proof and yamux, all within a deadline.
-//! Other transports would be added here.
+//! Builds a connection: TCP or a stream through a relay, Noise, membership proof, yamux and the check of the peer's
+//! release, all within a deadline. Other transports would be added here.
 //!
 //! Knows neither peers' addresses nor what runs on the connection.
 
@@ -21,6 +21,7 @@ mod base;
 mod closing;
 pub(crate) mod deadline;
 mod multiplexer;
+pub(crate) mod release_check;
 mod send_queue;
 mod sockets;
 
@@ -32,11 +33,17 @@ pub(crate) fn build(
     paths: Arc<LocalPaths>,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, noise::Error> {
     let tcp = sockets::TcpTransport::new(Arc::clone(&paths), limits.dial_timeout);
+    let check = release_check::ReleaseCheck::new();
     let inner = base::BaseTransport::new(tcp, relays)
         .upgrade(Version::V1)
         .authenticate(AdmissionUpgrade::new(noise::Config::new(keypair)?, membership))
         .multiplex(multiplexer::MuxerUpgrade::new())
-        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(closing::TimedClose::new(muxer))))
+        .and_then(move |(peer, muxer), endpoint| async move {
+            let is_recent = muxer.is_peer_recent();
+            let muxer = StreamMuxerBox::new(closing::TimedClose::new(muxer));
+            let admitted = if is_recent { Ok(muxer) } else { check.admit(peer, muxer, endpoint).await };
+            admitted.map(|muxer| (peer, muxer))
+        })
         .boxed();
     Ok(deadline::HandshakeDeadline { inner, limits: limits.clone(), paths }.boxed())
 }

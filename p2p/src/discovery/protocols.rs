@@ -12,35 +12,15 @@ use libp2p::{
 
 use super::multicast::Libp2pFamilies;
 use crate::config::NetworkLimits;
+use crate::release;
 
 /// Changed addresses are pushed; this interval only covers a lost push. It is long, because it applies to each link.
 const IDENTIFY_INTERVAL: Duration = Duration::from_hours(24);
 
-/// The program's name in an Identify message, before its version.
-const AGENT: &str = "rcnode/";
-const VERSION_BYTES_MAX: usize = 64;
-
-/// The version in an Identify message, if it looks like one.
-pub(crate) fn version(agent: &str, protocols: &[StreamProtocol]) -> Option<String> {
-    let version = agent.strip_prefix(AGENT).filter(|version| (1..=VERSION_BYTES_MAX).contains(&version.len()))?;
-    let version = match version {
-        // Two releases call themselves 0.1.0, and only the second supports relays. Each gets its commit hash appended,
-        // so that the caller can tell them apart.
-        "0.1.0" if supports_relays(protocols) => "0.1.0+b447ad51",
-        "0.1.0" => "0.1.0+fd43b88",
-        version => version,
-    };
-    version.chars().all(|c| c.is_ascii_alphanumeric() || ".+-".contains(c)).then(|| version.to_owned())
-}
-
-fn supports_relays(protocols: &[StreamProtocol]) -> bool {
-    protocols.iter().any(|protocol| protocol.as_ref().ends_with("/relay/1"))
-}
-
 /// Identify: members tell each other their version and the addresses they listen on, and again when those change.
 pub(crate) fn identify(keypair: &Keypair, prefix: &str) -> identify::Behaviour {
     let config = identify::Config::new(format!("{prefix}/1"), keypair.public())
-        .with_agent_version(format!("{AGENT}{}", env!("CARGO_PKG_VERSION")))
+        .with_agent_version(release::own_agent())
         .with_interval(IDENTIFY_INTERVAL)
         .with_push_listen_addr_updates(true)
         // The reachability table keeps the addresses.
@@ -158,17 +138,6 @@ mod tests {
             let addresses: Vec<Multiaddr> = ports.iter().map(at).collect();
             set_addresses(&mut kademlia, peer, &addresses);
             assert_eq!(listed_addresses(&mut kademlia, peer), addresses);
-        }
-    }
-
-    #[test]
-    fn versions_are_told_apart_and_other_texts_are_ignored() {
-        let relay = [StreamProtocol::new("/rcnode/0badcafe/relay/1")];
-        assert_eq!(version("rcnode/0.1.0", &[]).unwrap(), "0.1.0+fd43b88");
-        assert_eq!(version("rcnode/0.1.0", &relay).unwrap(), "0.1.0+b447ad51");
-        assert_eq!(version("rcnode/0.3.0-rc.1", &relay).unwrap(), "0.3.0-rc.1");
-        for agent in ["other/1", "rcnode/", "rcnode/1\n2", &format!("rcnode/{}", "1".repeat(65))] {
-            assert_eq!(version(agent, &relay), None, "{agent}");
         }
     }
 }

@@ -149,12 +149,17 @@ impl EventLoop {
     }
 
     fn on_incoming_failed(&mut self, from: &libp2p::Multiaddr, error: &ListenError, now: Instant) {
-        let outsider = match error {
-            ListenError::Transport(libp2p::TransportError::Other(error)) => outcome::outsider(error),
+        let cause = match error {
+            ListenError::Transport(libp2p::TransportError::Other(error)) => Some(error),
             _ => None,
         };
+        if let Some(outdated) = cause.and_then(outcome::outdated) {
+            self.on_outdated(outdated, without_peer(from), now);
+            return;
+        }
+
         let counters = &self.shared.counters;
-        match outsider {
+        match cause.and_then(outcome::outsider) {
             Some(peer) => {
                 count(&counters.not_members);
                 self.shared.record_outsider(peer);

@@ -15,7 +15,11 @@ use crate::discovery::addresses;
 use crate::stats::count;
 use crate::{
     event::{NetworkEvent, RejectReason},
-    reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::dialled_outsider},
+    reachability::{
+        DialAttempt, DialFailure, ReconnectVerdict,
+        outcome::{dialled_outdated, dialled_outsider},
+    },
+    release::OutdatedPeer,
 };
 
 impl EventLoop {
@@ -71,6 +75,12 @@ impl EventLoop {
             }
         }
 
+        if let Some((outdated, address)) = dialled_outdated(error) {
+            // This ends an attempt that was meant for the outdated member, so the outcome matters only to other attempts.
+            self.on_outdated(outdated, address.clone(), now);
+            outcome = DialFailure::OtherPeer(address);
+        }
+
         self.path_failed(error, &outcome, now);
         match self.dials.remove(&id) {
             Some(DialPurpose::Peer(peer)) => self.on_peer_failed(peer, &outcome, now),
@@ -84,6 +94,17 @@ impl EventLoop {
                 }
             }
         }
+    }
+
+    /// Reports a member that was refused for its release, and pauses the dials to it.
+    pub(super) fn on_outdated(
+        &mut self,
+        OutdatedPeer { peer, version }: OutdatedPeer,
+        address: Multiaddr,
+        now: Instant,
+    ) {
+        self.reachability.outdated(peer, now);
+        self.report([NetworkEvent::Outdated { peer, version, address }]);
     }
 
     /// Interprets a failed membership proof. `outsider` has answered at `address`, where this node looked for `wanted`.
@@ -128,8 +149,8 @@ impl EventLoop {
             return;
         }
 
-        let no_members = self.links.len() == 0;
-        self.bootstrap.failed(&address, no_members, now);
+        let is_urgent = self.links.len() == 0 && dialled_outdated(error).is_none();
+        self.bootstrap.failed(&address, is_urgent, now);
         if *outcome == DialFailure::NotAMember {
             self.shared.record_rejection(address.clone());
             self.report([NetworkEvent::Rejected { address, reason: RejectReason::NotAMember }]);

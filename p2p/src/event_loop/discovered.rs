@@ -7,12 +7,10 @@ use libp2p::{Multiaddr, PeerId, identify, kad};
 
 use super::EventLoop;
 use crate::behaviour::NodeBehaviourEvent;
-use crate::discovery::{
-    addresses::{self, Loopback},
-    protocols,
-};
+use crate::discovery::addresses::{self, Loopback};
 use crate::event::NetworkEvent;
 use crate::reachability::AddressSource;
+use crate::release;
 
 /// Further addresses in one message are ignored.
 const CLAIMED_MAX: usize = 32;
@@ -28,7 +26,7 @@ impl EventLoop {
                 let Some(from) = self.links.address(&peer_id, connection_id).cloned() else {
                     return;
                 };
-                let version = protocols::version(&info.agent_version, &info.protocols);
+                let version = release::version_of(&info.agent_version).map(str::to_owned);
                 let has_new_version = version.is_some_and(|version| self.shared.record_version(peer_id, version));
                 self.on_claimed(peer_id, &from, &info.listen_addrs, has_new_version, now);
             }

@@ -99,8 +99,9 @@ impl BootstrapAddresses {
         }
     }
 
-    /// Schedules a retry after a failed attempt. `alone` means that no member is connected.
-    pub(crate) fn failed(&mut self, address: &Multiaddr, alone: bool, now: Instant) {
+    /// Schedules a retry after a failed attempt. `is_urgent` means that no member is connected, and that the next
+    /// attempt may succeed.
+    pub(crate) fn failed(&mut self, address: &Multiaddr, is_urgent: bool, now: Instant) {
         let address = without_peer(address);
         for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
             if !matches!(entry.state, BootstrapState::Dialing) {
@@ -108,7 +109,7 @@ impl BootstrapAddresses {
             }
             entry.failures = entry.failures.saturating_add(1);
             let doubled = FIRST_PAUSE.saturating_mul(1 << (entry.failures - 1).min(16));
-            let pause = if alone { doubled.min(ALONE_PAUSE_MAX) } else { CONNECTED_PAUSE };
+            let pause = if is_urgent { doubled.min(ALONE_PAUSE_MAX) } else { CONNECTED_PAUSE };
             entry.state = BootstrapState::Waiting { until: now + pause };
         }
     }

@@ -10,6 +10,7 @@ use libp2p::{Multiaddr, PeerId, TransportError, core::upgrade::NegotiationError,
 use super::bootstrap::without_peer;
 use crate::membership::AdmissionError;
 use crate::relay;
+use crate::release::OutdatedPeer;
 
 /// Limit on the length of an error chain; libp2p's own chains are shorter.
 const DEPTH_MAX: usize = 16;
@@ -84,6 +85,17 @@ pub(crate) fn outsider(error: &io::Error) -> Option<PeerId> {
         Some(AdmissionError::NotAMember(peer)) => Some(*peer),
         _ => None,
     })
+}
+
+/// The outdated member that a failed attempt reached, and the address at which it answered.
+pub(crate) fn dialled_outdated(error: &DialError) -> Option<(OutdatedPeer, Multiaddr)> {
+    let DialError::Transport(attempts) = error else { return None };
+    attempts.iter().find_map(|(address, error)| Some((outdated(cause(error)?)?, without_peer(address))))
+}
+
+/// The member that was refused for its release, if an error in the chain says so.
+pub(crate) fn outdated(error: &io::Error) -> Option<OutdatedPeer> {
+    find_cause(error, |cause| cause.downcast_ref::<OutdatedPeer>().cloned())
 }
 
 /// Returns whether another program uses the port.

@@ -31,7 +31,7 @@ pub(super) enum DialState {
         until: Instant,
         round: DialRound,
     },
-    /// The peer is not in this cluster. It is not dialled before `until`, even if others announce it.
+    /// The peer is not in this cluster, or is outdated. It is not dialled before `until`, even if others announce it.
     Quarantined {
         until: Instant,
     },

@@ -1,8 +1,7 @@
 //! The multiplexer: yamux, with a limit on the streams that this node opens.
 //!
 //! Yamux closes the whole connection when a stream exceeds the limit of either side. Therefore each node opens fewer
-//! streams than its peer accepts; a request for one more waits until another has ended. Older versions accept few
-//! streams, so both sides agree on the larger number through a separate protocol name.
+//! streams than its peer accepts; a request for one more waits until another has ended.
 //!
 //! Yamux does not tell its streams when this node closes the connection, so their readers and writers would wait for
 //! ever. This module gives them an error instead.
@@ -33,55 +32,46 @@ use libp2p::{
 };
 
 use super::send_queue::{FrameLimit, UnbufferedConnection};
-use crate::link::table::Direction;
 
-/// Yamux between two nodes that accept [`ACCEPTED_MAX`] streams.
-const CURRENT_PROTOCOL: &str = "/rcnode/yamux/2048";
-/// Yamux with an older node, which accepts 64 streams.
-const LEGACY_PROTOCOL: &str = "/yamux/1.0.0";
+/// Yamux between nodes of 0.8.0 or later, which do not ask each other for their release. A
+/// [`RELEASE_MIN`](crate::RELEASE_MIN) above 0.8.0 needs a new name here, and this one joins [`ASKED_PROTOCOLS`].
+const RECENT_PROTOCOL: &str = "/rcnode/0.8/yamux";
+/// Yamux with a peer that has to be asked for its release. The second name only serves to tell the user which device
+/// needs an upgrade: no admitted release prefers it.
+pub(super) const ASKED_PROTOCOLS: [&str; 2] = ["/rcnode/yamux/2048", "/yamux/1.0.0"];
 
 /// Streams of one connection that yamux allows, opened by either side. Far more than both sides open, because a stream
 /// counts until both have dropped it, and a busy peer does that late.
 const ACCEPTED_MAX: usize = 2048;
 /// Streams that this node has open at once on one connection.
 const OPEN_MAX: usize = 256;
-/// This node opens another stream to an older peer only while both sides together have fewer open streams than this.
-const OPEN_MAX_OLD: usize = 44;
-/// Streams that this node may always open to an older peer: a peer that has sent many requests may need answers that
-/// open streams themselves.
-const OPEN_MIN_OLD: usize = 8;
-
-/// The peer's version of the multiplexer, which determines how many streams it accepts.
-#[derive(Clone, Copy)]
-enum MuxerVersion {
-    Current,
-    Legacy,
-}
-
-impl MuxerVersion {
-    fn from_protocol(protocol: &str) -> Self {
-        if protocol == CURRENT_PROTOCOL { Self::Current } else { Self::Legacy }
-    }
-}
 
 /// The negotiation of the multiplexer.
 #[derive(Clone)]
-pub(super) struct MuxerUpgrade(yamux::Config);
+pub(super) struct MuxerUpgrade {
+    config: yamux::Config,
+    /// In order of preference.
+    protocols: Vec<&'static str>,
+}
 
 impl MuxerUpgrade {
     pub(super) fn new() -> Self {
+        Self::offering([RECENT_PROTOCOL].into_iter().chain(ASKED_PROTOCOLS).collect())
+    }
+
+    pub(super) fn offering(protocols: Vec<&'static str>) -> Self {
         let mut config = yamux::Config::default();
         config.set_max_num_streams(ACCEPTED_MAX);
-        Self(config)
+        Self { config, protocols }
     }
 }
 
 impl UpgradeInfo for MuxerUpgrade {
     type Info = &'static str;
-    type InfoIter = std::array::IntoIter<Self::Info, 2>;
+    type InfoIter = Vec<Self::Info>;
 
     fn protocol_info(&self) -> Self::InfoIter {
-        [CURRENT_PROTOCOL, LEGACY_PROTOCOL].into_iter()
+        self.protocols.clone()
     }
 }
 
@@ -94,8 +84,9 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
 
     fn upgrade_inbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let limit = FrameLimit::default();
-        let muxer = self.0.upgrade_inbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
-        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, MuxerVersion::from_protocol(agreed), limit)))
+        let muxer =
+            self.config.upgrade_inbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
+        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed, limit)))
     }
 }
 
@@ -106,42 +97,31 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
 
     fn upgrade_outbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let limit = FrameLimit::default();
-        let muxer = self.0.upgrade_outbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
-        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, MuxerVersion::from_protocol(agreed), limit)))
+        let muxer =
+            self.config.upgrade_outbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
+        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed, limit)))
     }
 }
 
-/// The open streams of one connection.
+/// The streams that this node has opened on one connection.
 #[derive(Default)]
 struct OpenStreams {
-    outbound: AtomicUsize,
-    inbound: AtomicUsize,
+    count: AtomicUsize,
     /// The task that waits to open a stream.
     waiting: AtomicWaker,
 }
 
 impl OpenStreams {
-    const fn counter(&self, direction: Direction) -> &AtomicUsize {
-        match direction {
-            Direction::Outbound => &self.outbound,
-            Direction::Inbound => &self.inbound,
-        }
-    }
-
     /// Whether this node has to wait before it opens another stream.
-    fn is_full(&self, version: MuxerVersion) -> bool {
-        let max = match version {
-            MuxerVersion::Current => OPEN_MAX,
-            MuxerVersion::Legacy => OPEN_MAX_OLD.saturating_sub(self.inbound.load(SeqCst)).max(OPEN_MIN_OLD),
-        };
-        self.outbound.load(SeqCst) >= max
+    fn is_full(&self) -> bool {
+        self.count.load(SeqCst) >= OPEN_MAX
     }
 }
 
 /// Opens a limited number of streams; a request for one more stays pending.
 pub(super) struct BoundedMuxer<M> {
     inner: M,
-    version: MuxerVersion,
+    protocol: &'static str,
     limit: FrameLimit,
     open: Arc<OpenStreams>,
     gone: ConnectionClosed,
@@ -150,20 +130,23 @@ pub(super) struct BoundedMuxer<M> {
 }
 
 impl<M> BoundedMuxer<M> {
-    fn new(inner: M, version: MuxerVersion, limit: FrameLimit) -> Self {
+    fn new(inner: M, protocol: &'static str, limit: FrameLimit) -> Self {
         let (alive, gone) = oneshot::channel();
-        Self { inner, version, limit, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
+        Self { inner, protocol, limit, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
     }
 
-    fn count<S>(&self, stream: S, direction: Direction) -> CountedStream<S> {
-        let open = Arc::clone(&self.open);
-        open.counter(direction).fetch_add(1, SeqCst);
+    /// Whether the negotiation has proven that the peer's release is recent enough.
+    pub(super) fn is_peer_recent(&self) -> bool {
+        self.protocol == RECENT_PROTOCOL
+    }
+
+    fn wrap<S>(&self, stream: S, permit: Option<StreamPermit>) -> CountedStream<S> {
         CountedStream {
             stream,
             limit: self.limit.clone(),
             reader: self.gone.clone(),
             writer: self.gone.clone(),
-            _permit: StreamPermit { open, direction },
+            _permit: permit,
         }
     }
 }
@@ -177,19 +160,19 @@ where
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
         let stream = ready!(Pin::new(&mut self.inner).poll_inbound(cx))?;
-        Poll::Ready(Ok(self.count(stream, Direction::Inbound)))
+        Poll::Ready(Ok(self.wrap(stream, None)))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
-        if self.open.is_full(self.version) {
+        if self.open.is_full() {
             self.open.waiting.register(cx.waker());
             // The limit is checked again, because a stream may have ended before the waker was registered.
-            if self.open.is_full(self.version) {
+            if self.open.is_full() {
                 return Poll::Pending;
             }
         }
         let stream = ready!(Pin::new(&mut self.inner).poll_outbound(cx))?;
-        Poll::Ready(Ok(self.count(stream, Direction::Outbound)))
+        Poll::Ready(Ok(self.wrap(stream, Some(StreamPermit::new(&self.open)))))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
@@ -215,7 +198,7 @@ impl ConnectionClosed {
     }
 }
 
-/// A stream that counts as open until it is dropped.
+/// A stream of the connection. If this node has opened it, it counts against the limit until it is dropped.
 pub(super) struct CountedStream<S> {
     stream: S,
     limit: FrameLimit,
@@ -223,18 +206,22 @@ pub(super) struct CountedStream<S> {
     reader: ConnectionClosed,
     writer: ConnectionClosed,
     // Declared last, so that the stream is dropped before its permit is released.
-    _permit: StreamPermit,
+    _permit: Option<StreamPermit>,
 }
 
-struct StreamPermit {
-    open: Arc<OpenStreams>,
-    direction: Direction,
+struct StreamPermit(Arc<OpenStreams>);
+
+impl StreamPermit {
+    fn new(open: &Arc<OpenStreams>) -> Self {
+        open.count.fetch_add(1, SeqCst);
+        Self(Arc::clone(open))
+    }
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        self.open.counter(self.direction).fetch_sub(1, SeqCst);
-        self.open.waiting.wake();
+        self.0.count.fetch_sub(1, SeqCst);
+        self.0.waiting.wake();
     }
 }
 
@@ -286,9 +273,6 @@ mod tests {
     use super::*;
     use futures::{AsyncReadExt, TryStreamExt, io::Cursor, task::noop_waker};
 
-    /// Streams that an older version allows on a connection, opened by either side.
-    const OLD_ACCEPTED_MAX: usize = 64;
-
     struct Endless;
 
     type Memory = Cursor<Vec<u8>>;
@@ -324,7 +308,7 @@ mod tests {
 
     #[test]
     fn both_sides_together_stay_below_the_limit_of_each() {
-        let mut muxer = BoundedMuxer::new(Endless, MuxerVersion::Current, FrameLimit::default());
+        let mut muxer = BoundedMuxer::new(Endless, RECENT_PROTOCOL, FrameLimit::default());
         let mut streams = open_all(&mut muxer);
         assert!(streams.len() * 2 < ACCEPTED_MAX);
         streams.truncate(streams.len() - 3);
@@ -333,9 +317,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_connection_is_gone() {
-        let muxer = BoundedMuxer::new(Endless, MuxerVersion::Current, FrameLimit::default());
-        let mut stream =
-            muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), Direction::Outbound);
+        let muxer = BoundedMuxer::new(Endless, RECENT_PROTOCOL, FrameLimit::default());
+        let mut stream = muxer.wrap(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), None);
         let reader = tokio::spawn(async move { [stream.read(&mut [0]).await, stream.read(&mut [0]).await] });
         tokio::task::yield_now().await;
         assert!(!reader.is_finished());
@@ -346,16 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_peer_gets_fewer_streams_and_never_none() {
-        let waker = noop_waker();
-        let mut cx = Context::from_waker(&waker);
-        let mut muxer = BoundedMuxer::new(Endless, MuxerVersion::Legacy, FrameLimit::default());
-        let mut theirs = Vec::new();
-        for _ in 0..OLD_ACCEPTED_MAX - 16 {
-            let ours = open_all(&mut muxer);
-            assert!(!ours.is_empty() && ours.len() + theirs.len() < OLD_ACCEPTED_MAX, "{} streams", ours.len());
-            let Poll::Ready(Ok(stream)) = Pin::new(&mut muxer).poll_inbound(&mut cx) else { panic!("no stream") };
-            theirs.push(stream);
-        }
+    fn the_release_that_the_recent_protocol_proves_is_admitted() {
+        assert!(!crate::is_outdated("0.8.0"));
     }
 }

@@ -181,6 +181,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let script = "# /// script\n# requires-python = '>=3.9'\n#\n# dependencies = ['a[b]>1']\n# ///\n";
             texts(&[script, "[project]\ndependencies = ['a']\ndynamic = []\n[tool.uv]\nexclude-newer = 1\n"])
         },
+        "identify" => || vec![b"\x11\x0a\x01k\x32\x0crcnode/0.7.0".to_vec()],
         "invitation" => || vec![[vec![3], vec![1; 65]].concat(), vec![1; 97]],
         "statements" => || vec![told_statements()],
         "typed_words" => || texts(&["canal ozone lizard", "CANA ozon\tliza\n", PHRASE]),

@@ -4,7 +4,7 @@ use crate::facts::DoctorInputs;
 use crate::finding::{DoctorFinding, names};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::PeerView;
-use rc_node_model::health::{DUPLICATE, ONE_EACH};
+use rc_node_model::health::{DUPLICATE, ONE_EACH, outdated_words, upgrade_advice};
 use rc_scheduler::shell_word;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +14,7 @@ const CLOCK_SECONDS_MAX: f64 = 60.0;
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found = clocks(facts);
+    found.extend(outdated(facts));
     found.extend(versions(facts));
     found.extend(
         facts.has_twin().then(|| DoctorFinding::problem("identity", format!("this device has {DUPLICATE}"), ONE_EACH)),
@@ -82,14 +83,21 @@ pub fn is_out(peers: &[PeerView]) -> bool {
     peers.iter().any(|peer| peer.me && peer.membership.is_none()) && peers.iter().any(|peer| peer.membership.is_some())
 }
 
-/// The version of each device, if they differ.
+/// The devices that are refused because of their version.
+fn outdated(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
+    let refused = facts.others().filter(|peer| peer.needs_upgrade);
+    refused.map(|peer| DoctorFinding::problem("version", outdated_words(peer), upgrade_advice()))
+}
+
+/// The version of each device that this one can work with, if they differ.
 fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let own = facts.status.version.as_str();
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for peer in facts.others() {
+    let admitted = || facts.others().filter(|peer| !peer.version.as_deref().is_some_and(rc_p2p::is_outdated));
+    for peer in admitted() {
         by_version.entry(peer.version.as_deref().unwrap_or("an unknown version")).or_default().push(peer.shown_name());
     }
-    facts.others().find(|peer| peer.version.as_ref().is_some_and(|version| version != own))?;
+    admitted().find(|peer| peer.version.as_ref().is_some_and(|version| version != own))?;
     let others: Vec<_> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
     let cause = format!("this device runs rc-node {own}, and the others run {}", others.join("; "));

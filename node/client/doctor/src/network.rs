@@ -135,8 +135,9 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
         return Some(facts.checkup.unreached.as_ref().map_or_else(|| alone(facts), |given| unreached(facts, given)));
     }
 
-    // A device that waits for approval is not let in, and two with one identity disturb each other, in any network.
-    let others = || facts.others().filter(|peer| !peer.awaits_approval() && !peer.twins);
+    // In any network, a device that waits for approval or needs an upgrade is not let in, and two with one identity
+    // disturb each other.
+    let others = || facts.others().filter(|peer| !peer.awaits_approval() && !peer.needs_upgrade && !peer.twins);
     let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
     // Only a member's refusal counts: a neighbour's cluster lets nobody in, and may have a member's old address.
     let is_outsider = |peer: &PeerView| facts.checkup.outsiders.contains(&peer.id);

@@ -238,9 +238,37 @@ fn the_device_whose_clock_is_wrong_is_named() {
 }
 
 #[test]
+fn a_device_that_is_refused_for_its_version_is_not_taken_for_a_network_fault() {
+    let outdated = |name: &str| PeerView {
+        state: "dead".to_owned(),
+        version: Some("0.5.0".to_owned()),
+        address: Some("/ip4/192.0.2.7/tcp/50123".to_owned()),
+        needs_upgrade: true,
+        ..peer(name)
+    };
+    leads_to("version", true, &["pixel runs 0.5.0 upgrade it"], |facts| {
+        facts.peers[1] = outdated("pixel");
+        facts.checkup.devices.remove(0);
+    });
+
+    // The only other device has never had a session with this one, so its name is unknown.
+    leads_to("version", true, &["the device at 192.0.2.7 runs 0.5.0"], |facts| {
+        facts.peers.splice(1.., [PeerView { name: "id-pixel".to_owned(), ..outdated("pixel") }]);
+        facts.checkup.devices.clear();
+    });
+
+    // The device may have been upgraded since it was last seen.
+    leads_to("offline", false, &["pixel is offline, and last ran 0.5.0", "upgrade it"], |facts| {
+        facts.peers[1] = PeerView { address: None, needs_upgrade: false, ..outdated("pixel") };
+        facts.checkup.devices.remove(0);
+        facts.checkup.heard.remove(0);
+    });
+}
+
+#[test]
 fn devices_with_other_versions_identities_and_names_are_found() {
-    leads_to("version", false, &["0.9 on pixel", "runs rc-node 1"], |facts| {
-        facts.peers[1].version = Some("0.9".to_owned());
+    leads_to("version", false, &["0.9.0 on pixel", "runs rc-node 1"], |facts| {
+        facts.peers[1].version = Some("0.9.0".to_owned());
     });
     leads_to("identity", true, &["pixel has a duplicate identity", "join again"], |facts| facts.peers[1].twins = true);
     leads_to("name", false, &["2 devices", "\"pi\"", "pi-1 and pi-2", "rc-node name"], |facts| {

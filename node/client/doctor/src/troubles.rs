@@ -15,10 +15,13 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
 fn finding(facts: &DoctorInputs, trouble: &TroubleView) -> Option<DoctorFinding> {
     let is_here = trouble.device_id.as_ref() == Some(&facts.status.id);
     let is_grave = trouble.severity != TroubleSeverity::Note;
+    let needs_upgrade = facts.others().any(|peer| peer.needs_upgrade && trouble.device_id.as_ref() == Some(&peer.id));
     let (check, problem) = match (trouble.kind, trouble.topic) {
         // The checks of this device say more about these.
         (TroubleKind::DiskUnhealthy | TroubleKind::DuplicateIdentity, _) if is_here => return None,
-        (TroubleKind::DeviceOffline, _) if trouble.effects.is_empty() && !facts.others().any(|peer| peer.answers()) => {
+        (TroubleKind::DeviceOffline, _)
+            if trouble.effects.is_empty() && (needs_upgrade || !facts.others().any(|peer| peer.answers())) =>
+        {
             return None;
         }
 

@@ -12,6 +12,7 @@ use crate::reasons::ReasonKind;
 use crate::states::DeviceState;
 use crate::stored_forms::OUTDATED_DEFINITION;
 use rc_node_base::units::show_size;
+use rc_p2p::{RELEASE_MIN, is_outdated};
 use rc_scheduler::service::READY_WORDS;
 use rc_scheduler::shell_word;
 
@@ -74,19 +75,45 @@ pub fn of_device(peer: &PeerView) -> Vec<TroubleView> {
             "the device that had let it in was revoked",
             advice,
         ));
-    } else if is_offline && !peer.only_submits() {
-        let advice = format!(
-            "start the node there, or run `rc-node doctor` on it; if it is gone for good, run `rc-node peers forget {word}`"
-        );
+    } else if peer.needs_upgrade || (is_offline && !peer.only_submits()) {
         let key = Some(format!("{} {}", peer.id, peer.incarnation.as_deref().unwrap_or_default()));
         let offline = TroubleView { key, ..about(TroubleKind::DeviceOffline, TroubleSeverity::Note) };
-        found.push(offline.saying(format!("{name} is offline"), "", advice));
+        let forget = format!("if it is gone for good, run `rc-node peers forget {word}`");
+        found.push(match peer.version.as_deref() {
+            _ if peer.needs_upgrade => offline.saying(outdated_words(peer), "", upgrade_advice()),
+            Some(version) if is_outdated(version) => {
+                let advice = format!("upgrade it to {RELEASE_MIN} or later, and start its node; {forget}");
+                offline.saying(format!("{name} is offline, and last ran {version}"), "", advice)
+            }
+            _ => {
+                let advice = format!("start the node there, or run `rc-node doctor` on it; {forget}");
+                offline.saying(format!("{name} is offline"), "", advice)
+            }
+        });
     }
 
     if !is_offline && peer.blocked_causes.iter().any(|it| matches!(it.kind(), ReasonKind::DiskUnhealthy { .. })) {
         found.push(TroubleView { device_id: Some(peer.id.clone()), ..unhealthy_disk(name) });
     }
     found
+}
+
+/// Names a device that needs an upgrade, and its version. A device that has never sent its name is named by its address.
+#[must_use]
+pub fn outdated_words(peer: &PeerView) -> String {
+    let version = peer.version.as_deref().unwrap_or("an old version");
+    let parts: Vec<_> = peer.address.as_deref().unwrap_or_default().split('/').collect();
+    match parts[..] {
+        // The port is left out, because it may be that of an outgoing connection.
+        ["", _, host, "tcp", _] if peer.name == peer.id => format!("the device at {host} runs {version}"),
+        _ => format!("{} runs {version}", peer.shown_name()),
+    }
+}
+
+/// The advice on a device that needs an upgrade.
+#[must_use]
+pub fn upgrade_advice() -> String {
+    format!("upgrade it, because this device works only with {RELEASE_MIN} and later: `rc-node help upgrading`")
 }
 
 /// The trouble of a device whose log cannot be written.

@@ -1,6 +1,7 @@
 //! The state of tasks, devices and a node, or why it cannot be told. Plain data, which the driver fills in.
 
 use crate::reasons::CodedReason;
+use crate::states::DeviceState;
 use rc_node_base::blobs::BlobError;
 use rc_scheduler::{
     AttemptOutcome, BatchId, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, Priority, Reason,
@@ -124,7 +125,7 @@ pub struct PeerReport {
     pub incarnation: Option<Incarnation>,
     /// Milliseconds since its last message; `None` if there was none.
     pub heard_ms_ago: Option<u64>,
-    /// The address of its connection.
+    /// The address of its connection, or of the connection that was recently refused because of its version.
     pub address: Option<String>,
     /// The version of its program when it was last connected.
     pub version: Option<String>,
@@ -139,6 +140,13 @@ impl PeerReport {
     #[must_use]
     pub fn name(&self) -> &str {
         self.record.as_ref().map_or("", |record| &record.capacity.name)
+    }
+
+    /// Whether the device runs, and is refused because its release is too old.
+    #[must_use]
+    pub fn needs_upgrade(&self) -> bool {
+        let is_outdated = self.version.as_deref().is_some_and(rc_p2p::is_outdated);
+        is_outdated && self.address.is_some() && !DeviceState::answers(self.state)
     }
 }
 

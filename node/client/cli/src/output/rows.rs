@@ -151,9 +151,15 @@ impl TableRow for PeerView {
             let charging = if self.charging == Some(true) { " charging" } else { "" };
             format!("{level:.0} %{charging}")
         });
+        let state = if self.needs_upgrade {
+            StyledCell { text: "needs upgrade".to_owned(), paint: ColourRole::Bad }
+        } else {
+            StyledCell::device_state(&StateWord::from_word(&self.state))
+        };
+
         vec![
             StyledCell::new(name),
-            StyledCell::device_state(&StateWord::from_word(&self.state)),
+            state,
             StyledCell::some(self.role.as_ref()),
             StyledCell::some(self.membership.as_ref()),
             StyledCell::some(self.platform.as_ref()),

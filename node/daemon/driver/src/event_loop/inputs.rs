@@ -157,6 +157,9 @@ impl Driver {
                     "cannot search the local network for devices: pass the address of one with --peer"
                 );
             }
+            NetworkEvent::Outdated { peer, version, address } => {
+                self.links.refused(&peer, version, address, &mut self.disk);
+            }
             NetworkEvent::Rejected { address, reason } => log_rejection(&address, reason),
         }
     }

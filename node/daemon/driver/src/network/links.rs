@@ -4,9 +4,10 @@
 use crate::disk::DiskWriter;
 use crate::network::peers::PeerDirectory;
 use crate::network::ports::{ListenPorts, PORTS_CELL};
+use rc_node_base::clock;
 use rc_node_device::identity::SEEDS_CELL;
 use rc_node_streams::network::device_id;
-use rc_p2p::{Multiaddr, NetworkClient, PeerId, RejectReason, SendError};
+use rc_p2p::{Multiaddr, NetworkClient, PeerId, RELEASE_MIN, RejectReason, SendError};
 use rc_scheduler::{DeviceId, DeviceRecord, PeerMessage, wire};
 use tokio::sync::watch;
 
@@ -117,6 +118,20 @@ impl PeerLinks {
     /// Handles a closed connection, and returns the device at its other end.
     pub(crate) fn down(&mut self, peer: &PeerId) -> DeviceId {
         self.peers.down(peer)
+    }
+
+    /// Handles a connection that the network has refused because the peer's release is too old.
+    pub(crate) fn refused(&mut self, peer: &PeerId, version: String, address: Multiaddr, disk: &mut DiskWriter) {
+        let device = device_id(peer);
+        let now = clock::now().mono;
+        if self.peers.refused_at(device, now).is_none() {
+            tracing::warn!(%device, %address, "refused a device that runs {version}: upgrade it to {RELEASE_MIN} or later");
+        }
+
+        self.peers.refuse(device, address, now);
+        if let Some((name, value)) = self.peers.learn_version(peer, version) {
+            disk.put_cell(&name, value.as_bytes());
+        }
     }
 
     /// Decodes a frame; an invalid one is counted.

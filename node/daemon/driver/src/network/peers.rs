@@ -4,7 +4,7 @@
 use crate::network::hosts::MemberAddresses;
 use rc_node_streams::network::device_id;
 use rc_p2p::{Multiaddr, PeerId};
-use rc_scheduler::DeviceId;
+use rc_scheduler::{DeviceId, MonoTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -15,6 +15,21 @@ pub const VERSION_CELL: &str = "version/";
 
 /// Most addresses saved for one peer.
 const ADDRESSES_MAX: usize = 8;
+/// How long a device counts as refused. The network tries an outdated device once a minute.
+const REFUSED_MS: u64 = 150_000;
+
+/// The last connection of a device whose release is too old.
+#[derive(Debug)]
+struct RefusedConnection {
+    address: Multiaddr,
+    at: MonoTime,
+}
+
+impl RefusedConnection {
+    fn is_recent(&self, now: MonoTime) -> bool {
+        now.since(self.at).as_ms() < REFUSED_MS
+    }
+}
 
 /// The members as the network knows them.
 #[derive(Debug, Default)]
@@ -22,6 +37,7 @@ pub struct PeerDirectory {
     peer_ids: BTreeMap<DeviceId, PeerId>,
     /// The address of each open connection.
     links: BTreeMap<DeviceId, Multiaddr>,
+    refused: BTreeMap<DeviceId, RefusedConnection>,
     addresses: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
     versions: BTreeMap<DeviceId, String>,
     hosts: Arc<MemberAddresses>,
@@ -40,7 +56,7 @@ impl PeerDirectory {
 
         let peer_ids = known.iter().map(|(peer, _)| (device_id(peer), *peer)).collect();
         let addresses = known.iter().map(|(peer, list)| (*peer, list.iter().cloned().collect())).collect();
-        Self { peer_ids, links: BTreeMap::new(), addresses, versions, hosts }
+        Self { peer_ids, links: BTreeMap::new(), refused: BTreeMap::new(), addresses, versions, hosts }
     }
 
     /// Records a new connection, and returns the peer's device.
@@ -49,6 +65,7 @@ impl PeerDirectory {
         self.peer_ids.insert(device, peer);
         self.hosts.note(&address);
         self.links.insert(device, address);
+        self.refused.remove(&device);
         device
     }
 
@@ -57,6 +74,23 @@ impl PeerDirectory {
         let device = device_id(peer);
         self.links.remove(&device);
         device
+    }
+
+    /// Records that a device was refused because its release is too old.
+    pub(crate) fn refuse(&mut self, device: DeviceId, address: Multiaddr, now: MonoTime) {
+        self.hosts.note(&address);
+        self.refused.retain(|_, refused| refused.is_recent(now));
+        self.refused.insert(device, RefusedConnection { address, at: now });
+    }
+
+    /// The devices that were refused recently, members or not.
+    pub(crate) fn refused(&self, now: MonoTime) -> impl Iterator<Item = DeviceId> {
+        self.refused.iter().filter(move |(_, refused)| refused.is_recent(now)).map(|(device, _)| *device)
+    }
+
+    /// The address of a device that was refused recently.
+    pub(crate) fn refused_at(&self, device: DeviceId, now: MonoTime) -> Option<&Multiaddr> {
+        self.refused.get(&device).filter(|refused| refused.is_recent(now)).map(|refused| &refused.address)
     }
 
     /// The network identity of a device.

@@ -19,7 +19,30 @@ pub(crate) fn peers(
             reports.push(peer_report(&peer, now, network));
         }
     }
+
+    // The scheduler never hears of a refused device that was no member before, but its owner has to.
+    for device in network.refused(now) {
+        if reports.iter().all(|report| report.id != device) {
+            reports.push(stranger_report(device, now, network));
+        }
+    }
+    reports[1..].sort_by_key(|report| report.id);
     reports
+}
+
+fn stranger_report(device: DeviceId, now: MonoTime, network: &PeerDirectory) -> PeerReport {
+    PeerReport {
+        id: device,
+        me: false,
+        record: None,
+        state: DeviceState::Offline.word(),
+        incarnation: None,
+        heard_ms_ago: None,
+        address: network.refused_at(device, now).map(ToString::to_string),
+        version: network.version(device).cloned(),
+        twins: false,
+        drops_large_packets: false,
+    }
 }
 
 fn own_report(view: SchedulerView<'_>) -> PeerReport {
@@ -41,7 +64,9 @@ fn own_report(view: SchedulerView<'_>) -> PeerReport {
 }
 
 fn peer_report(peer: &PeerSnapshot<'_>, now: MonoTime, network: &PeerDirectory) -> PeerReport {
+    let refused_at = network.refused_at(peer.device, now);
     let state = match peer.liveness {
+        _ if refused_at.is_some() => DeviceState::Offline,
         Liveness::Online => peer.record.map_or(DeviceState::Idle, state),
         Liveness::Unknown | Liveness::NotResponding => DeviceState::NotResponding,
         Liveness::Offline => DeviceState::Offline,
@@ -60,7 +85,7 @@ fn peer_report(peer: &PeerSnapshot<'_>, now: MonoTime, network: &PeerDirectory) 
         state: state.word(),
         incarnation: peer.incarnation,
         heard_ms_ago,
-        address: network.address(peer.device).map(ToString::to_string),
+        address: network.address(peer.device).or(refused_at).map(ToString::to_string),
         version: network.version(peer.device).cloned(),
         twins: peer.duplicate_identity,
         // The caller fills this in from the network.

@@ -81,6 +81,9 @@ pub struct PeerView {
     /// The version of rc-node; for an offline device, the last known one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// Whether it is refused because its version is too old. Its state is then `dead`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_upgrade: bool,
     pub protocol: Option<u16>,
     pub heard_ms_ago: Option<u64>,
     pub address: Option<String>,
@@ -253,6 +256,7 @@ impl PeerView {
             heard_ms_ago: report.heard_ms_ago,
             address: report.address.clone(),
             version: report.version.clone(),
+            needs_upgrade: report.needs_upgrade(),
             twins: report.twins,
             drops_large_packets: report.drops_large_packets,
             ..Self::default()

@@ -110,6 +110,10 @@ async fn forget(session: &mut NodeSession, device: &str, format: OutputFormat) -
 
 /// Prints the troubles that the list does not show. Asking all devices takes time, so only the table formats do that.
 async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: OutputFormat) {
+    for peer in peers.iter().filter(|peer| peer.needs_upgrade) {
+        ProgressReporter::stderr().notice(&format!("{}; {}", health::outdated_words(peer), health::upgrade_advice()));
+    }
+
     let mut troubles: Vec<_> = peers.iter().flat_map(health::of_device).collect();
     if matches!(format, OutputFormat::Table | OutputFormat::Wide) {
         let topics = [TroubleTopic::Stores, TroubleTopic::Services].map(TroubleTopic::word).join(",");

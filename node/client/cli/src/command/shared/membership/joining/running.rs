@@ -8,11 +8,14 @@ use rc_node_client::UserDialog;
 use rc_node_device::identity::JoinError;
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::{ModuleKind, TemplateKind};
+use rc_node_model::health::{outdated_words, upgrade_advice};
 use rc_node_model::routes::{CLUSTER, NEARBY, PEERS, SCHEDULES, SECRETS, SERVICES, VOLUMES};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const MEET_TIME_MAX: Duration = Duration::from_secs(30);
+/// After an outdated member has answered, a newer one still gets this long.
+const OUTDATED_TIME_MAX: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Returns the node if it may join; `None` if its version cannot while it runs.
@@ -67,6 +70,13 @@ pub(crate) async fn meet_members(paths: &NodePaths) -> Result<String, CliError> 
         let online = online_names(&peers);
         if !online.is_empty() {
             return Ok(online.join(", "));
+        }
+
+        if began.elapsed() > OUTDATED_TIME_MAX
+            && let Some(outdated) = peers.iter().find(|peer| peer.needs_upgrade)
+        {
+            let what = "the membership is saved, but this device cannot work with the cluster yet";
+            return Err(CliError::new(ExitKind::Failed, what, outdated_words(outdated), upgrade_advice()));
         }
         sleep(LOOK_EVERY).await;
     }
