@@ -202,7 +202,7 @@ impl NetworkClient {
 
     /// Uses the member `via` as a relay to members that this node cannot reach directly. Only members that are linked
     /// to `via`, and for which `wanted` returns true, are dialled. Direct attempts continue, and a direct connection
-    /// replaces a relayed one. Nothing happens if `via` runs a version that does not relay.
+    /// replaces a relayed one.
     ///
     /// # Errors
     /// See [`CommandError`].
@@ -300,7 +300,7 @@ impl NetworkClient {
         unpoisoned(self.shared.links.read()).keys().copied().collect()
     }
 
-    /// The version that a member reported most recently, such as `0.2.0`. A
+    /// The version that a member reported most recently, such as `0.8.0`. A
     /// [`NetworkEvent::Addresses`](crate::NetworkEvent::Addresses) follows when it becomes known or changes.
     #[must_use]
     pub fn version(&self, peer: &PeerId) -> Option<String> {

@@ -49,7 +49,7 @@ pub enum OpenStreamError {
     /// There is no link to that peer, or it went down during the call.
     #[error("not connected")]
     NotConnected,
-    /// The peer refused: it runs an older version, or has too many streams open.
+    /// The peer refused: it has too many streams open, or does not answer.
     #[error("refused: {0}")]
     Refused(String),
     /// Never returned: the call waits while the network is busy.

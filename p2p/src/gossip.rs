@@ -29,8 +29,8 @@ const QUEUE_MAX: usize = 256;
 const ENVELOPE_BYTES: usize = 1024;
 /// How long a message waits for a new neighbour to subscribe.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_millis(1000);
-/// After this time, a neighbour's subscription counts as lost. A peer of the first release sends its subscription only
-/// on the first of two connections, which may be the one that is closed.
+/// After this time, a neighbour's subscription counts as lost. It may have been sent on a connection that was then
+/// closed.
 const SUBSCRIPTION_LOST: Duration = Duration::from_secs(20);
 /// Messages held back at one time.
 pub(crate) const WAITING_MAX: usize = 64;

@@ -6,8 +6,7 @@
 //! the member in the middle cannot read anything.
 //!
 //! [`wire`] is the format of requests, [`server`] the member in the middle, and [`transport`] the part of the
-//! transport that dials and accepts such connections. A version without relays refuses the streams, which has no
-//! other effect.
+//! transport that dials and accepts such connections.
 
 use std::{io, time::Duration};
 
@@ -41,10 +40,8 @@ pub(crate) enum RelayQuery {
     Reachable { peer: PeerId, via: PeerId },
     /// List the members with a direct connection, and their addresses.
     List(oneshot::Sender<Vec<PeerInfo>>),
-    /// A member's answer to a request for its list. `list` is `None` if the request failed.
-    Listed { by: PeerId, list: Option<Vec<PeerInfo>> },
-    /// Another member has listed this peer as its neighbour.
-    Member(PeerId),
+    /// A member's answer to a request for its list. `None` if the request failed.
+    Listed(Option<Vec<PeerInfo>>),
 }
 
 /// Sends queries to the network task; cheap to clone.
@@ -124,19 +121,7 @@ pub(crate) async fn list_members(queries: RelayQuerySender, by: PeerId) {
         wire::read_list(&mut stream).await
     });
     let list = answer.await.inspect_err(|error| tracing::debug!(%by, %error, "this member sends no list")).ok();
-    queries.report(RelayQuery::Listed { by, list }).await;
-}
-
-/// Tells the network task of all members that `with` is linked to.
-pub(crate) async fn report_neighbours(queries: RelayQuerySender, with: PeerId) {
-    match neighbours(&queries, with).await {
-        Ok(peers) => {
-            for peer in peers {
-                queries.report(RelayQuery::Member(peer)).await;
-            }
-        }
-        Err(error) => tracing::debug!(%with, %error, "this member does not name others"),
-    }
+    queries.report(RelayQuery::Listed(list)).await;
 }
 
 /// Asks a member which others it is linked to, and reports the wanted ones as reachable through it.
@@ -158,7 +143,7 @@ pub(crate) async fn find_relayed_peers(queries: RelayQuerySender, via: PeerId, w
                 queries.report(RelayQuery::Reachable { peer, via }).await;
             }
         }
-        Err(error) => tracing::debug!(%via, %error, "this member does not relay"),
+        Err(error) => tracing::debug!(%via, %error, "this member has not named its neighbours"),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Tells the tasks that a device accepted before its revocation from later ones, without a clock: a device numbers its
 //! tasks in ascending order, and the revocation names the last number that its signer knew of.
 //!
-//! The number travels in `keeps`, in the shape of an id that no device has. So it is signed, it arrives together with
-//! the revocation, and earlier releases pass it on unchanged.
+//! The number travels in `keeps`, in the shape of an id that no device has. So it is signed, and arrives together with
+//! the revocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -19,8 +19,6 @@ use super::EventLoop;
 use crate::discovery::{self, protocols};
 use crate::relay;
 
-/// The most members that one answer to a Kademlia lookup lists.
-const ANSWER_MEMBERS: usize = 20;
 /// The lookup of an id ends when this many of the members closest to it have answered.
 const CLOSEST_MEMBERS: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
@@ -95,9 +93,8 @@ impl EventLoop {
         }
     }
 
-    /// Handles the list of members that the member `by` has sent. `list` is `None` if the request failed, for example
-    /// because `by` runs an older version.
-    pub(super) fn on_listed(&mut self, by: PeerId, list: Option<&[kad::PeerInfo]>, now: Instant) {
+    /// Handles the list of members that another member has sent. `list` is `None` if the request failed.
+    pub(super) fn on_listed(&mut self, list: Option<&[kad::PeerInfo]>, now: Instant) {
         let members = list.unwrap_or_default();
         self.on_found(members, now);
         for member in members {
@@ -108,11 +105,6 @@ impl EventLoop {
         let lacks_list = list.is_none() && !self.reachability.is_congested(now);
         if lacks_list || !self.reachability.is_large() {
             self.look_up_widely();
-        }
-        // Kademlia returns only the members closest to one key, so it may miss a few members of a large cluster. Without
-        // a list, the node therefore asks `by` for the bare ids of its neighbours, and then looks up each unknown id.
-        if list.is_none() && self.links.len() >= ANSWER_MEMBERS {
-            tokio::spawn(relay::report_neighbours(self.relays.queries(), by));
         }
     }
 
@@ -127,13 +119,6 @@ impl EventLoop {
         let query = self.swarm.behaviour_mut().kademlia.get_closest_peers(self.membership.me());
         self.lookups.started(query);
         self.look_up_more();
-    }
-
-    /// Looks for the addresses of a member that another member has listed.
-    pub(super) fn look_for(&mut self, peer: PeerId) {
-        if peer != self.membership.me() && !self.reachability.knows(&peer) {
-            self.look_up_id(peer);
-        }
     }
 
     /// Asks the members closest to an id. If one of them names the member with that id, Kademlia connects to it.

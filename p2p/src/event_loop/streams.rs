@@ -52,8 +52,7 @@ impl EventLoop {
             RelayQuery::Neighbours(answer) => drop(answer.send(self.links.neighbours())),
             RelayQuery::Reachable { peer, via } => self.reachability.add_relay(peer, via, now),
             RelayQuery::List(answer) => drop(answer.send(self.member_list())),
-            RelayQuery::Listed { by, list } => self.on_listed(by, list.as_deref(), now),
-            RelayQuery::Member(peer) => self.look_for(peer),
+            RelayQuery::Listed(list) => self.on_listed(list.as_deref(), now),
         }
     }
 

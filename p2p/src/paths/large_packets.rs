@@ -1,9 +1,9 @@
 //! Recognises a path that drops large packets without a report (an MTU black hole: a tunnel or `PPPoE` behind a router
 //! that blocks ICMP, or jumbo frames on a switch without them). Connections open there, and then hang.
 //!
-//! A probe is a TCP connection of its own to the peer's port, which sends [`MARKER`] and padding. The peer echoes it;
-//! an older version closes the connection, which also proves that the first packet has arrived. A path is narrow if
-//! probes hang while one with small segments is answered. Later connections to that host use such segments.
+//! A probe is a TCP connection of its own to the peer's port, which sends [`MARKER`] and padding. The peer echoes it.
+//! A path is narrow if probes hang while one with small segments is answered. Later connections to that host use such
+//! segments.
 
 use crate::locks::locked;
 use std::{
@@ -141,7 +141,7 @@ async fn probe(to: SocketAddr, segment_bytes: Option<u32>) -> ProbeOutcome {
         stream.write_all(&payload).await?;
         stream.read_u8().await
     };
-    // An I/O error counts as an answer, too: an older version closes the connection when the probe arrives.
+    // An I/O error counts as an answer, too: a connection that the peer closes has not hung.
     if timeout(PROBE_TIME, exchange).await.is_ok() { ProbeOutcome::Answered } else { ProbeOutcome::Hung }
 }
 

@@ -24,7 +24,7 @@ const LIST: u8 = 4;
 pub(crate) enum RelayRequest {
     /// Send the list of members with a direct connection, and close the stream.
     Neighbours,
-    /// Like `Neighbours`, with each member's addresses. Older versions close the stream instead.
+    /// Like `Neighbours`, with each member's addresses.
     List,
     /// Connect this stream with that member.
     To(PeerId),

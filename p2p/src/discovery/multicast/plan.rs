@@ -68,8 +68,7 @@ impl MulticastPlan {
         Self { libp2p, speakers, services: services(all, listening, SERVICES_DELAY, limits) }
     }
 
-    /// The plan of a device that looks for its inviter. It announces nothing. It uses speakers on any host, because they
-    /// also find an inviter of an older release behind a repeater.
+    /// The plan of a device that looks for its inviter. It announces nothing, and uses speakers on any host.
     pub(crate) fn for_search(all: &[LocalAddress]) -> Self {
         let speaker = |own: &LocalAddress| SpeakerSetup {
             own: own.clone(),
