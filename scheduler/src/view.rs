@@ -218,6 +218,12 @@ impl<'a> SchedulerView<'a> {
         self.0.store.keeps(task)
     }
 
+    /// The task to which an idempotency key belongs, if it is on this device's disk.
+    #[must_use]
+    pub fn stored_with_key(&self, key: &str) -> Option<TaskId> {
+        self.0.store.with_key(key).filter(|task| self.0.store.disks_of(*task) > 0)
+    }
+
     /// The status of a task with a record here.
     #[must_use]
     pub fn status(&self, task: TaskId) -> Option<Status> {

@@ -144,34 +144,11 @@ async fn the_default_spec_keeps_the_protection_of_a_handler_with_side_effects() 
         assert_eq!(handle.task(id).await.unwrap().spec.unwrap().side_effects, expected, "{task_type}");
     }
 
-    // Two copies at once are accepted only for a type that is known to be harmless.
-    for (task_type, is_accepted) in [("mail", false), ("python_eval", true)] {
-        let mut copied = task(task_type, "{}");
-        copied.spec.speculative = true;
-        assert_eq!(submit(copied).await.is_ok(), is_accepted, "{task_type}");
+    // Two copies at once are accepted only if the submitter declares them harmless.
+    for (side_effects, is_accepted) in [(true, false), (false, true)] {
+        let mut copied = task("mail", "{}");
+        (copied.spec.speculative, copied.spec.side_effects) = (true, side_effects);
+        assert_eq!(submit(copied).await.is_ok(), is_accepted);
     }
-
-    // Up to 0.5.0, the default spec has no side effects. Its key must still find the task.
-    let mut keyed = task("mail", "{}");
-    keyed.spec.idempotency_key = Some("invoice".to_owned());
-    let mut earlier = keyed.clone();
-    earlier.spec.side_effects = false;
-    let id = submit(earlier).await.unwrap();
-    assert!(!handle.task(id).await.unwrap().spec.unwrap().side_effects, "the submitter may declare that");
-    assert_eq!(submit(keyed).await.unwrap(), id);
-
-    // The same for a chain in which only some tasks have taken the default.
-    let chain = async |side_effects: [bool; 3]| {
-        let mut tasks = Vec::new();
-        for (place, side_effects) in (0_u32..).zip(side_effects) {
-            let mut step = task("mail", "{}");
-            step.spec.side_effects = side_effects;
-            step.spec.idempotency_key = Some(format!("step-{place}"));
-            step.after_new.extend(place.checked_sub(1));
-            tasks.push(step);
-        }
-        handle.submit(tasks, None).await.unwrap().tasks
-    };
-    assert_eq!(chain([false, true, false]).await, chain([true; 3]).await);
     node.stop().await;
 }

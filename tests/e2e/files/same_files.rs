@@ -230,18 +230,6 @@ fn a_command_with_a_grant_replaces_the_target_of_a_symbolic_link_after_appending
 }
 
 #[test]
-fn a_key_finds_its_task_that_was_stored_without_the_links_between_its_inputs() {
-    let desk = NodeWithWorkDir::new();
-    for (key, flags) in [("plain", ""), ("private", ""), ("variable", "--env A=b")] {
-        let submit = format!("rc-node submit -o id --idempotency-key {key} {flags} --in a --in b --out '?' -- touch a");
-        let mode = if key == "private" { 600 } else { 644 };
-
-        let with_copies = desk.run(&format!("rm -f a b; echo 0 | tee a > b; chmod {mode} a b; {submit}"));
-        assert_eq!(desk.run(&format!("ln -f a b; {submit}")), with_copies, "{key}");
-    }
-}
-
-#[test]
 fn a_program_that_refuses_hard_links_gets_copies() {
     let desk = NodeWithWorkDir::new();
     let cases = [

@@ -106,16 +106,6 @@ fn a_compiled_program_brings_the_libraries_that_a_device_lacks() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-fn a_key_finds_the_task_that_was_submitted_without_libraries() {
-    let desk = SoftwareDesk::started(None);
-    let script = r#"mkdir ../bin; cp /bin/ls ../bin/list; submit() { rc-node exec -d --idempotency-key k "$@" -- list; }
-        earlier=$(rc-node exec --dry-run --with local:list -- list | grep -o 'program:list:[^ ,"]*' | head -1)
-        [ $(submit --with $earlier) = $(submit --with local:list) ]"#;
-    says(&Workplace::new(&desk.node), script, "with its libraries");
-}
-
-#[test]
 #[ignore = "needs a sandbox below level 2"]
 fn nothing_is_resolved_that_no_device_could_use() {
     let mut desk = SoftwareDesk::new(None);

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Default number of disks that must hold a task before the answer.
-const DISKS_DEFAULT: usize = 2;
+pub const DISKS_DEFAULT: usize = 2;
 
 /// The answer to a submit, with the timing for its trace.
 struct StagedSubmit {
@@ -267,7 +267,7 @@ pub async fn stage(
 }
 
 /// Whether a task needs a blob that it does not name, so that nothing copies it to the devices that store the task.
-fn reads_unnamed_blobs(task: &NewTask) -> bool {
+pub fn reads_unnamed_blobs(task: &NewTask) -> bool {
     let is_named = |hash| task.spec.blobs.iter().any(|blob| blob.hash == hash);
     !blobs_read(&task.spec.task_type, &task.payload).into_iter().all(is_named)
 }

@@ -2,16 +2,20 @@
 //! and answers the others over a protocol of its own. Does not choose among several matches.
 //!
 //! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`]. Or it is a [`GroupQuery`], and the answer a list of
-//! ids; older versions close the stream then.
+//! ids. Or it is a question about [keys] before a submit.
 
 mod job_starts;
+mod keys;
 
 pub(crate) use job_starts::{JobStart, JobStarts};
+pub(crate) use keys::TasksOfKey;
 
 use futures_util::future::join_all;
+use keys::{KeyMatch, KeyQuery};
 use rc_node_base::locks::locked;
 use rc_node_base::names::{composed, is_same};
 use rc_node_base::text::mentions;
+use rc_node_driver::handle::DriverHandle;
 use rc_node_driver::hooks::TaskObserver;
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
 use rc_node_model::job::{JobLabels, JobRef};
@@ -99,6 +103,8 @@ struct GroupQuery {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum AliasRequest {
+    // Comes first, because it has all fields of a search.
+    Keys(KeyQuery),
     Search(AliasQuery),
     Group(GroupQuery),
 }
@@ -162,13 +168,6 @@ impl AliasIndex {
     /// The record of a task was removed from this device.
     pub(crate) fn forget(&mut self, task: TaskId) {
         self.aliases.extract_if((task, AliasKind::TaskKey)..=(task, AliasKind::BatchName), |_, _| true).for_each(drop);
-    }
-
-    fn answer(&self, request: &AliasRequest) -> serde_json::Value {
-        match request {
-            AliasRequest::Search(query) => serde_json::json!(self.search(query)),
-            AliasRequest::Group(query) => serde_json::json!(self.page(query)),
-        }
     }
 
     fn page(&self, query: &GroupQuery) -> Vec<TaskId> {
@@ -253,14 +252,26 @@ impl AliasFinder {
     }
 
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>) {
-        PROTOCOL.serve(peer, stream, |request| std::future::ready(Ok(self.index().answer(&request)))).await;
+    pub(crate) async fn serve(self, driver: &DriverHandle, peer: DeviceId, stream: Box<dyn PeerStream>) {
+        PROTOCOL.serve(peer, stream, |request| self.answer(driver, request)).await;
+    }
+
+    async fn answer(&self, driver: &DriverHandle, request: AliasRequest) -> io::Result<serde_json::Value> {
+        Ok(match request {
+            AliasRequest::Keys(query) => serde_json::json!(query.answer(driver).await.map_err(io::Error::other)?),
+            AliasRequest::Search(query) => serde_json::json!(self.index().search(&query)),
+            AliasRequest::Group(query) => serde_json::json!(self.index().page(&query)),
+        })
     }
 }
 
 /// Entry point for the fuzz targets: reads a request and an answer.
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    AliasIndex::default().answer(&PROTOCOL.request.read_json(stream).await?);
+    match PROTOCOL.request.read_json(stream).await? {
+        AliasRequest::Keys(_) => return PROTOCOL.answer.read_json::<Vec<KeyMatch>, _>(stream).await.map(drop),
+        AliasRequest::Search(query) => drop(AliasIndex::default().search(&query)),
+        AliasRequest::Group(query) => drop(AliasIndex::default().page(&query)),
+    }
     keep_best(&mut PROTOCOL.answer.read_json(stream).await?);
     Ok(())
 }

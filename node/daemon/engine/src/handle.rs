@@ -17,7 +17,7 @@ use crate::devices::checkup::Checkup;
 use crate::membership::MembershipRegistrar;
 use crate::membership::invitations::InvitationIssuer;
 use crate::notifications::NodeNotifier;
-use crate::operations::earlier_releases::with_earlier_effects;
+use crate::operations::keys::submit_once;
 use crate::software::SoftwareProvisioner;
 use crate::stores::StoreExchange;
 use local_schedules::ScheduleSignals;
@@ -75,16 +75,16 @@ impl NodeHandle {
     /// A payload above [`PAYLOAD_BYTES_MAX`](rc_scheduler::PAYLOAD_BYTES_MAX) becomes a blob. Blobs are copied first, for as long as that makes
     /// progress, and the answer counts only the disks that have them.
     ///
+    /// A task whose idempotency key a connected device already stores is not submitted again.
+    ///
     /// # Errors
     /// See [`DriverError`]; no task was accepted then.
     pub async fn submit(&self, tasks: Vec<NewTask>, disks: Option<usize>) -> Result<AcceptedTasks, DriverError> {
-        let tasks = Box::pin(with_earlier_effects(self, tasks)).await;
-        self.submit_as(tasks, disks, None).await
+        submit_once(self, tasks, disks, None).await
     }
 
-    /// Submits tasks without looking for the forms in which earlier releases store them. `awaited` is their batch if its
-    /// client waits for the end.
-    pub(crate) async fn submit_as(
+    /// Submits tasks without asking other devices about their keys. `awaited` is their batch if its client waits for the end.
+    pub(crate) async fn submit_unchecked(
         &self,
         tasks: Vec<NewTask>,
         disks: Option<usize>,

@@ -4,9 +4,9 @@
 pub(crate) mod accept;
 pub(crate) mod catalog;
 pub(crate) mod concurrently;
-pub(crate) mod earlier_releases;
 pub(crate) mod guests;
 mod inline_room;
+pub(crate) mod keys;
 pub(crate) mod known_devices;
 pub(crate) mod listed_devices;
 mod origin_waits;

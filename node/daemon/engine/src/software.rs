@@ -13,7 +13,6 @@
 pub(crate) mod added;
 pub(crate) mod attachments;
 pub(crate) mod driver;
-mod earlier_form;
 mod guests;
 #[cfg(unix)]
 mod installer;

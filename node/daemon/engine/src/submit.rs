@@ -9,7 +9,6 @@ mod private_inputs;
 use crate::handle::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::accept::accept;
-use crate::operations::earlier_releases::{choose_forms, without_timeout};
 use convert::convert;
 use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
 use rc_node_model::problem::ApiProblem;
@@ -32,7 +31,7 @@ pub struct SubmitOptions<'a> {
     /// The id for a batch without a key, by which its client finds it if the node stops before the answer.
     pub batch: Option<rc_scheduler::BatchId>,
     /// The batch is a run of a schedule. Every device must submit such a run alike, so its private inputs are not moved into
-    /// blobs. It is also not looked up in the form of the first release, which has no schedules.
+    /// blobs. The schedule's log keeps the run from being repeated, so no other device is asked about its key.
     pub is_scheduled: bool,
 }
 
@@ -74,7 +73,7 @@ impl<N: NodeApi> TaskSubmitter<'_, N> {
     ) -> Result<TaskId, ApiProblem> {
         let mut tasks = self.prepare(request, options).await?;
         self.cluster.node().trace(&mut tasks, options.trace);
-        Ok(self.cluster.node().submit(tasks, options.disks).await?.tasks.first().copied().unwrap_or_default())
+        Ok(self.cluster.submit_once(tasks, options.disks, None).await?.tasks.first().copied().unwrap_or_default())
     }
 
     /// Shows where tasks would run, without submitting them.
@@ -100,10 +99,6 @@ impl<N: NodeApi> TaskSubmitter<'_, N> {
         let final_form = |tasks: Vec<NewTask>| tasks;
         self.hide_inputs(&mut requests, &final_form).await?;
 
-        // A task with a key and no timeout may have to take the form in which the first release stores it. Only the requests
-        // show whether a timeout was given, so that is noted before they are converted.
-        let lacks_timeout = without_timeout(&requests);
-        let tasks = convert(self.cluster, requests, &at).await?;
-        Ok(choose_forms(self.cluster, tasks, lacks_timeout).await)
+        convert(self.cluster, requests, &at).await
     }
 }

@@ -1,9 +1,9 @@
 //! The entries of a request for software beyond conda packages and wheels: Debian and npm packages, single programs,
-//! preferred versions, and an image. Devices before 0.5.0 know none of them.
+//! preferred versions, and an image.
 //!
 //! `--with local:tool` asks for a program as the user's shell has it, but another device may have other package sources,
 //! or another CPU. So the request has to say which packages are required, which are optional, and what can replace a
-//! package that is not available. All of that has to fit into a list of strings that 0.5.0 still accepts.
+//! package that is not available. All of that has to fit into a list of strings.
 //!
 //! Suppose that the Debian package `tool` 1.2 owns the program, that the user also has its plug-in `tool-extra`, and that
 //! `tool` came from a downloaded `.deb` file. The client replaces `local:tool` with these entries:
@@ -18,8 +18,7 @@
 //! ```
 //!
 //! A PC whose sources have neither package gets only the file. A Raspberry Pi cannot run that file, so it requires the
-//! package `tool`. To 0.5.0, the `without.` entries are preferred versions of packages that do not exist, so it ignores
-//! them and requires both packages.
+//! package `tool`.
 //!
 //! If the request also has `local:other`, and `tool-extra` owns that program, the client adds
 //! `prefer:apt:tool-extra=VERSION`. That entry makes the package required again; see [`FurtherPackages::fallback`].
@@ -47,10 +46,10 @@ pub const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 /// Ends the name of the [`ProgramFile`] that is a tar archive with the shared libraries of another one.
 pub const LIBRARIES_SUFFIX: &str = ".libraries";
 /// The start of a preferred name whose value is a [`PackageFallback`].
-pub const WITHOUT: &str = "apt:without.";
+const WITHOUT: &str = "apt:without.";
 
 /// The substitute for a package of Debian that is not available to a device. It is spelled as a preference for a package that
-/// does not exist, which 0.5.0 accepts and ignores: `prefer:apt:without.NAME=nothing`.
+/// does not exist: `prefer:apt:without.NAME=nothing`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PackageFallback<'a> {
@@ -209,18 +208,6 @@ impl FurtherPackages {
             let mut fallbacks = self.preferred.iter().filter(|(package, _)| package.starts_with(WITHOUT));
             !fallbacks.any(|(_, value)| value.strip_prefix("file:") == Some(name))
         })
-    }
-
-    /// The entries that `local:` has added since 0.5.0: the fallbacks with their files, and the libraries of programs.
-    pub fn additions(&self) -> Vec<String> {
-        let fallbacks = Vec::from_iter(self.preferred.iter().filter(|(name, _)| name.starts_with(WITHOUT)));
-        let is_added = |program: &&ProgramFile| {
-            program.name.ends_with(LIBRARIES_SUFFIX)
-                || fallbacks.iter().any(|(_, value)| value.strip_prefix("file:") == Some(&program.name))
-        };
-
-        let files = self.programs.iter().filter(is_added).map(ToString::to_string);
-        files.chain(fallbacks.iter().map(|(name, value)| format!("{PREFER}{name}={value}"))).collect()
     }
 
     /// The entries by which a file is the fallback of this package.

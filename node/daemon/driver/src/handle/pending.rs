@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 pub struct AcceptedTasks {
     /// The tasks' ids, in the order submitted.
     pub tasks: Vec<TaskId>,
-    /// Devices that have stored all of them, starting with this one.
+    /// Devices that have stored all of them. This device is the first, unless a repeated idempotency key has found the
+    /// tasks only elsewhere.
     pub disks: Vec<DeviceId>,
     /// The lowest number of disks that any of the tasks is on.
     pub least: usize,

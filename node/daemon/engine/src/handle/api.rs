@@ -112,7 +112,7 @@ macro_rules! node_api {
                 tasks: Vec<NewTask>,
                 disks: Option<usize>,
             ) -> impl Future<Output = Result<AcceptedTasks, DriverError>> + Send {
-                self.submit_as(tasks, disks, None)
+                self.submit_unchecked(tasks, disks, None)
             }
             fn shutdown(&self) -> impl Future<Output = ()> + Send {
                 NodeHandle::shutdown(self)

@@ -13,6 +13,7 @@ use super::submit::unfit::RequirementGroups;
 use crate::handle::NodeApi;
 use crate::jobs::batch::state::BatchState;
 use crate::operations::ClusterOperations;
+use crate::operations::keys::check_key;
 use crate::software::operations::ChosenLocks;
 use crate::submit::SubmitOptions;
 use crate::submit::convert::convert_part;
@@ -182,6 +183,13 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             self.store_part().await?;
         }
 
+        // The manifest has a key of its own, which a small batch with the same key does not use.
+        if let (Some(_), Some(node)) = (self.options.key, self.cluster.node().driver_handle())
+            && let Some(first) = self.first_ids.first()
+        {
+            check_key(node, &self.key(0), *first).await.map_err(refusal)?;
+        }
+
         let mut digest = blake3::Hasher::new();
         compute(usize::MAX, || self.ids.iter().for_each(|id| _ = digest.update(&id.0)));
         let manifest =
@@ -197,7 +205,11 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
 
         let exists = self.exists(&manifest).await?;
         system_tasks.truncate(if exists { 1 } else { usize::MAX });
-        let accepted = self.cluster.node().submit(system_tasks, self.options.disks).await?;
+        let accepted = if exists {
+            self.cluster.submit_once(system_tasks, self.options.disks, None).await?
+        } else {
+            self.cluster.node().submit(system_tasks, self.options.disks).await?
+        };
         for number in 1..=if exists { 0 } else { due_now } {
             let manifest = accepted.tasks[0];
             let system_task = accepted.tasks[number];

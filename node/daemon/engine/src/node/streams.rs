@@ -53,7 +53,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::LiveOutput) => subsystems.live.serve_stream(device, Box::new(stream)),
         Some(StreamKind::PolicyOrder) => serve_order(subsystems.policy, device, Box::new(stream)).await,
         Some(StreamKind::Stats) => subsystems.counter.serve(device, Box::new(stream)).await,
-        Some(StreamKind::Aliases) => subsystems.aliases.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Aliases) => subsystems.aliases.serve(node.driver(), device, Box::new(stream)).await,
         Some(StreamKind::Jobs) => crate::jobs::search::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Downloads) => {
             let only_runs =

@@ -22,7 +22,7 @@ pub(crate) async fn accept<N: NodeApi>(
 ) -> Result<Vec<AcceptedView>, ApiProblem> {
     cluster.node().trace(&mut tasks, context);
     let traces: Vec<_> = tasks.iter().map(|task| TaskTrace::from_spec(&task.spec)).collect();
-    let accepted = cluster.node().submit(tasks, disks).await?;
+    let accepted = cluster.submit_once(tasks, disks, None).await?;
 
     let names = cluster.names().await;
     let ack_devices: Vec<_> = accepted.disks.iter().map(|id| names.name(*id)).collect();

@@ -96,7 +96,6 @@ pub(crate) async fn require_software<N: NodeApi>(
     const FIELD: &str = "payload.with";
     let Some(node) = cluster.node().driver_handle() else { return Ok(()) };
     super::added::remove_hindering(node, tasks).await?;
-    super::earlier_form::restore(node, tasks).await?;
 
     let mut groups = BTreeMap::<_, LockGroup>::new();
     let has_cuda = tokio::sync::OnceCell::new();
@@ -171,7 +170,7 @@ async fn any_cuda(node: &NodeHandle) -> bool {
 }
 
 /// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
-pub(super) async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
+async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
     software_of(&stored_spec(node, &key).await?).map(str::to_owned).filter(|id| ids.contains(id))
 }
 

@@ -4,7 +4,7 @@
 use super::TaskSubmitter;
 use super::convert::convert;
 use crate::handle::NodeApi;
-use crate::operations::earlier_releases::exist;
+use crate::operations::keys::is_last_stored;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest, TaskRequests, parse_tasks};
 use rc_node_model::problem::ApiProblem;
@@ -21,7 +21,7 @@ impl<N: NodeApi> TaskSubmitter<'_, N> {
     /// Moves the private content of requests into blobs.
     ///
     /// That changes the id of a task with a key. If the cluster already has the task with its content in the payload,
-    /// from an earlier release or from before the cluster was certified, the content stays there, so that the key finds
+    /// from before the cluster was certified, the content stays there, so that the key finds
     /// that task.
     pub(crate) async fn hide_inputs(
         &self,
@@ -38,7 +38,9 @@ impl<N: NodeApi> TaskSubmitter<'_, N> {
         let private_inputs: Vec<_> = compute(bytes, || requests.iter().map(PrivateInputs::of).collect());
         let Some(first) = private_inputs.iter().position(Option::is_some) else { return Ok(()) };
 
-        if requests[first].idempotency_key.is_some() {
+        if requests[first].idempotency_key.is_some()
+            && let Some(node) = self.cluster.node().driver_handle()
+        {
             let mut plain = requests.clone();
             plain.iter_mut().for_each(remove_private_names);
             // An error is ignored here, and so needs no index. It is reported when the requests are submitted.
@@ -46,7 +48,7 @@ impl<N: NodeApi> TaskSubmitter<'_, N> {
                 let mut tasks = form(tasks);
                 // The first private task decides for all. The tasks before it stay, because its id may depend on theirs.
                 tasks.truncate(first + 1);
-                if exist(self.cluster, tasks).await.last() == Some(&true) {
+                if is_last_stored(node, tasks).await.unwrap_or(false) {
                     *requests = plain;
                     return Ok(());
                 }

@@ -172,18 +172,6 @@ impl<'a> CommandPayload<'a> {
         self.add_variable(DETAILS_VARIABLE, serde_json::json!(details).to_string());
     }
 
-    /// Leaves out the twins, and the details and `env` if nothing else is in them.
-    pub fn remove_twins(&mut self) {
-        let details = InputDetails { twins: Vec::new(), ..self.details() };
-        if details != InputDetails::default() {
-            return self.set_details(&details);
-        }
-
-        let Some(mut env) = self.env.clone().read() else { return };
-        env.remove(DETAILS_VARIABLE);
-        self.env = if env.is_empty() { LazyField::Unset } else { LazyField::Value(env) };
-    }
-
     /// Says from which directory below the work directory the local projects in `with` are named.
     pub fn set_project_base(&mut self, dir: &str) {
         if self

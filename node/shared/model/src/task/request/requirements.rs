@@ -232,11 +232,6 @@ impl RequirementsRequest {
         self.requires_gpu || self.gpu_maker.is_some()
     }
 
-    /// Whether the request names a timeout.
-    pub const fn has_timeout(&self) -> bool {
-        self.timeout_seconds.is_some()
-    }
-
     /// The fields that are lists of names.
     pub fn name_lists(&mut self) -> Vec<&mut Vec<String>> {
         vec![&mut self.only_devices, &mut self.exclude_devices, &mut self.required_tags, &mut self.requires_sensors]
