@@ -101,7 +101,7 @@ async def _send(
         words = []
         payload.setdefault("out", ["**"])
         inputs = replace(inputs, files={".": Path(), **_in_place(inputs.files)}, data=_in_place(inputs.data))
-    naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
+    naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []))
     sent, directories = [], []
     hints = None
     data = _placed(inputs.data, naming, sees_scripts=not inputs.files and not inputs.project)
@@ -111,7 +111,7 @@ async def _send(
         files.append((".", Path()))
     moved = [(source, name) for name, source in [*files, *data] if isinstance(source, Path) and source.name == name]
     _redirect(payload, [*moved, *_shorten_outs(payload, naming)], naming)
-    # With a key, the task must be the same in every version.
+    # With a key, the task must not depend on the room that the node has at the moment.
     room = await _inline_room(api) if not is_keyed and (files or payload.get("out")) else 0
     if room and payload.get("out") and not keeps_files:
         payload["inline_out"] = True

@@ -48,8 +48,6 @@ class InputNaming:
     #: Its words and variables as one text.
     command: str
     outs: Sequence[str] = ()
-    #: The request changes only if it could not work in 0.2.0.
-    is_keyed: bool = False
 
     def _mention(self, path: str) -> int | None:
         found = _mentions(path).search(self.command)
@@ -80,14 +78,12 @@ class InputNaming:
         top = path.partition("/")[0]
         by_path = self._use(path)
         by_name = self._use(name)
-        is_result = not self.is_keyed and any(_matches(out, name) for out in self.outs)
+        is_result = any(_matches(out, name) for out in self.outs)
 
-        if self._makes(top) or (self.is_keyed and self._mention(f"mkdir {top}") is not None):
+        if self._makes(top):
             return "name"
         if by_path is not None and (by_name is None or (by_path < by_name and is_result)):
             return "path"
-        if self.is_keyed:
-            return "name"
         if by_name is None:
             return None
         would_see_twice = is_result or self._would_list(top) or "." in _WORD.findall(self.command)
@@ -125,7 +121,7 @@ class InputNaming:
         name = name or path.name
         depth = len(PurePosixPath(cwd or "").parts)
         is_outside = typed.startswith("/") or (typed.startswith("../") and depth == 0)
-        if self.is_keyed or not is_outside or name in ("", "..") or self._mention(name) is not None:
+        if not is_outside or name in ("", "..") or self._mention(name) is not None:
             return text
         return _mentions(typed).sub(lambda _: ("../" * depth or "./") + name, f" {text}")[1:]
 

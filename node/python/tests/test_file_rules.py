@@ -22,7 +22,7 @@ class SharedTables(unittest.TestCase):
 
     def test_names(self):
         for case in json.loads((CASES / "names.json").read_text()):
-            naming = InputNaming(case["command"], case.get("outs", []), case.get("is_keyed", False))
+            naming = InputNaming(case["command"], case.get("outs", []))
             placed = naming.place([(Path(path), Path(path).name) for path in case["inputs"]])
             self.assertEqual([name for names in placed for name in names], case["names"], case)
 

@@ -273,12 +273,3 @@ fn watch_does_not_take_its_own_change_of_a_hard_link_for_a_new_file() {
     crate::files::kept_files::stop(watching);
     assert_eq!(desk.run("cat in/a"), "0 x x");
 }
-
-#[test]
-fn a_command_with_a_key_says_that_it_gets_copies_of_one_file() {
-    let desk = NodeWithWorkDir::new();
-    let exec = |key: &str| format!("rc-node exec --idempotency-key {key} --in a --in b --out '?' -- touch a 2>&1");
-
-    assert!(desk.run(&format!("echo 0 > a; ln a b; {}", exec("linked"))).contains("a and b are one file"));
-    assert!(!desk.run(&format!("rm b; cp a b; {}", exec("copied"))).contains("one file"));
-}

@@ -47,7 +47,7 @@ pub fn may_have_missed_program(view: &ResultView) -> bool {
 /// The facts about the commands of a job that its preparation depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct JobOutline {
-    /// It has an idempotency key, so its request must be the same in every version.
+    /// It has an idempotency key, so its request must be the same each time.
     pub is_keyed: bool,
     /// It has `--here`.
     pub has_folder: bool,

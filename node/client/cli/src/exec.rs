@@ -67,9 +67,10 @@ pub(crate) async fn with_task(
 
     let began = SystemTime::now();
     let mut granted = GrantedInputs::take(&mut args);
-    let mut naming = args.files.naming(&args.argv, args.task.idempotency_key.is_some());
+    let mut naming = args.files.naming(&args.argv);
     naming.may_save_above = !args.detach && !args.all;
-    let mut files = pipes::explaining_wait(&args, || CommandFiles::open(&args.files, naming))?;
+    let is_keyed = args.task.idempotency_key.is_some();
+    let mut files = pipes::explaining_wait(&args, || CommandFiles::open(&args.files, naming, is_keyed))?;
 
     // Check the request before starting or uploading anything.
     request::check(task(&args, &files, &granted)?)?;

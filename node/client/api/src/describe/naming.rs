@@ -89,7 +89,6 @@ mod tests {
         inputs: Vec<String>,
         command: String,
         outs: Vec<String>,
-        is_keyed: bool,
         names: Vec<String>,
     }
 
@@ -107,8 +106,8 @@ mod tests {
     fn inputs_get_the_names_of_the_shared_table() {
         let cases: Vec<NamingCase> =
             serde_json::from_str(include_str!("../../../../../tests/cases/names.json")).unwrap();
-        for NamingCase { inputs, command, outs, is_keyed, names } in cases {
-            let naming = InputNaming { command, outs, is_keyed, ..InputNaming::default() };
+        for NamingCase { inputs, command, outs, names } in cases {
+            let naming = InputNaming { command, outs, ..InputNaming::default() };
             let inputs =
                 inputs.iter().map(|text| NamedInput::new(text.as_ref(), input_name(text.as_ref(), "").unwrap()));
             let inputs: Vec<_> = inputs.collect();

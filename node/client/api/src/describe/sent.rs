@@ -132,7 +132,7 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
 
 /// The details that a payload with an idempotency key may have: only the mode of a private file.
 ///
-/// A repeated key must come with the same payload, even after `touch` or from an older version, so dates and modes are
+/// A repeated key must come with the same payload, even after `touch` or under another umask, so dates and modes are
 /// left out. The exception is a mode without rights for group and others, because keeping a file private matters more.
 fn keyed_details(file: &FileDetails) -> FileDetails {
     FileDetails { mode: file.mode.filter(|mode| mode & 0o077 == 0), ..FileDetails::default() }

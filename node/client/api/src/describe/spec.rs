@@ -382,15 +382,6 @@ impl CommandSpec {
         (sent, twins)
     }
 
-    /// Names the twins in the filled payload of a single task with an idempotency key. The node keeps the id of such a task if
-    /// an earlier release may have stored it without them. It does not do so for a job, and cannot change a payload with secrets.
-    pub fn add_twins_to_keyed(&self, stager: &InputStager, payload: &mut CommandPayload<'_>) {
-        let (_, twins) = self.sent_with_twins(stager);
-        if !twins.is_empty() && payload.secrets.is_unset() {
-            payload.set_details(&InputDetails { twins, ..payload.details() });
-        }
-    }
-
     /// Writes the patterns of the results, the inputs, and the directories that the command needs.
     fn fill_files(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         if !self.outs.is_empty() {
@@ -413,7 +404,7 @@ impl CommandSpec {
             let directories = if has_results { named_directories(payload, &single, &self.here) } else { Vec::new() };
             list_files(payload, &sent, directories, is_keyed);
         }
-        if !twins.is_empty() && !is_keyed {
+        if !twins.is_empty() {
             payload.set_details(&InputDetails { twins, ..payload.details() });
         }
 

@@ -5,14 +5,13 @@ use crate::describe::guess::{InputNaming, named_files};
 use crate::describe::input::{NamedInput, resolved};
 use crate::describe::{CommandSpec, DataSpec};
 use crate::stored::LocalSource;
-use crate::system::id_of;
 use rc_node_base::units::show_size;
 use rc_node_model::command::data_entry::{DataEntry, without_login};
 use rc_node_model::command::local_view::{LOCAL_SOFTWARE, ViewRef};
 use rc_node_model::command::payload::CommandPayload;
 use rc_node_model::task::privacy::PRIVATE_NAMES_VARIABLE;
 use rc_node_tree::EntryKind;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The lines of `--dry-run` for a file of this length, or for a listed directory.
@@ -102,23 +101,6 @@ impl CommandSpec {
         unsent
     }
 
-    /// The notice for two inputs that are one file. A request with a key cannot always tell the device, or its id would change.
-    fn twin_notice(&self) -> Option<String> {
-        let mut first_paths = HashMap::new();
-        for path in self.ins.iter().filter_map(|input| input.source.path()).filter(|path| path.is_file()) {
-            let first = *first_paths.entry(id_of(path)?).or_insert(path);
-            if first != path {
-                return Some(format!(
-                    "{} and {} are one file; with --idempotency-key, equal additions to both arrive once in a batch, \
-                     with a secret, or beside a device before 0.7.0; `exec --here` keeps the links",
-                    first.display(),
-                    path.display()
-                ));
-            }
-        }
-        None
-    }
-
     /// Notices about inputs that are not where the command looks for them, travel twice, or make an archive incomplete.
     pub fn doubts(&self, stager: &InputStager, naming: &InputNaming) -> Vec<String> {
         let data = || self.data.iter().filter_map(DataSpec::local);
@@ -129,9 +111,6 @@ impl CommandSpec {
         notices.extend(all().find_map(|input| naming.place_notice(input, is_twice(input))));
         for dir in &self.ins {
             notices.extend(data().filter_map(|data| self.copy_notice(stager, dir, data)));
-        }
-        if naming.is_keyed && !self.outs.is_empty() {
-            notices.extend(self.twin_notice());
         }
         if naming.archives() {
             notices.extend(self.ins.iter().filter_map(|input| ignored_notice(stager.staged(&self.key_of(input)))));

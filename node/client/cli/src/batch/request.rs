@@ -205,12 +205,11 @@ impl<'a> BatchInput<'a> {
     fn command(
         &self,
         index: usize,
-        is_keyed: bool,
     ) -> Result<(CommandPayload<'static>, CommandSpec, InputNaming), CliError> {
         let BatchSubmitArgs { argv, files: flags, .. } = self.args;
         let with_spec = |words: Vec<String>, values: CommandValues<'_>| {
             let (spec, naming) =
-                files::spec(flags, &values, &words, is_keyed).map_err(|error| self.in_row(index, error))?;
+                files::spec(flags, &values, &words).map_err(|error| self.in_row(index, error))?;
             Ok((CommandPayload { cwd: spec.cwd.clone().into(), ..CommandPayload::of_argv(words) }, spec, naming))
         };
 
@@ -220,13 +219,13 @@ impl<'a> BatchInput<'a> {
         }
         let value = self.value(index);
         let number = index as u64 + 1;
-        with_spec(LineCommand::new(self.args, &value, number, is_keyed)?.words, CommandValues::One(&value, number))
+        with_spec(LineCommand::new(self.args, &value, number)?.words, CommandValues::One(&value, number))
     }
 
     /// Names the likely mistakes of the first command, whose directories are listed, and the first ambiguous lines.
     pub(crate) fn warn(&self, files: &InputStager) -> Result<(), CliError> {
         if !matches!(self.source, TaskSource::Json(..)) {
-            let (payload, spec, naming) = self.command(0, files.options.is_keyed)?;
+            let (payload, spec, naming) = self.command(0)?;
             spec.doubts(files, &naming)
                 .iter()
                 .for_each(|text| ProgressReporter::stderr().notice(&format!("rc-node: {text}")));
@@ -236,7 +235,7 @@ impl<'a> BatchInput<'a> {
         let TaskSource::Lines(lines) = &self.source else { return Ok(()) };
         let mut told = BTreeSet::new();
         for line in lines {
-            let notice = LineCommand::new(self.args, line, 1, files.options.is_keyed)?.notice;
+            let notice = LineCommand::new(self.args, line, 1)?.notice;
             if let Some(notice) = notice.filter(|notice| told.insert(*notice)) {
                 ProgressReporter::stderr().notice(&format!("rc-node: a line such as {line:?} {notice}"));
             }
@@ -251,7 +250,7 @@ impl<'a> BatchInput<'a> {
             if matches!(self.source, TaskSource::Json(..)) {
                 print_preview(&format!("{}\n", self.value(index)))?;
             } else {
-                let (payload, spec, _) = self.command(index, files.options.is_keyed)?;
+                let (payload, spec, _) = self.command(index)?;
                 print_preview(&format!("{}\n{}", command_line(&payload), spec.describe(files, &mut known)))?;
             }
         }
@@ -277,7 +276,7 @@ impl<'a> BatchInput<'a> {
 
     /// The task for a number, a line or a row.
     fn command_task(&self, index: usize, files: &mut InputStager) -> Result<RawObject, CliError> {
-        let (mut payload, spec, _) = self.command(index, files.options.is_keyed)?;
+        let (mut payload, spec, _) = self.command(index)?;
         files.add(&spec).map_err(|error| self.in_row(index, error.into()))?;
         spec.fill(files, &mut payload, files.options.is_keyed);
 

@@ -61,14 +61,13 @@ impl CommandFlags {
     }
 
     /// The facts that the names of the inputs depend on, for a command with these words.
-    pub(crate) fn naming(&self, words: &[String], is_keyed: bool) -> InputNaming {
+    pub(crate) fn naming(&self, words: &[String]) -> InputNaming {
         let command =
             if self.here { String::new() } else { [words, &self.env, self.cwd.as_slice()].concat().join(" ") };
         // From another directory, `..` means something else than here.
         InputNaming {
             command,
             outs: patterns(&self.outs),
-            is_keyed,
             may_climb: self.cwd.is_none(),
             may_save_above: false,
         }
@@ -175,11 +174,11 @@ pub(crate) fn unsent_notice(path: &Path) -> String {
 }
 
 impl CommandFiles {
-    /// Checks the files that the flags name; nothing is sent yet.
-    pub(crate) fn open(flags: &CommandFlags, naming: InputNaming) -> Result<Self, CliError> {
+    /// Checks the files that the flags name; nothing is sent yet. `is_keyed`: see [`SendOptions`].
+    pub(crate) fn open(flags: &CommandFlags, naming: InputNaming, is_keyed: bool) -> Result<Self, CliError> {
         let mut spec = flags.spec(&naming.command, |text, flag| Ok(NamedInput::new(text, input_name(text, flag)?)))?;
         let mut stager =
-            InputStager::new(SendOptions { is_confirmed: flags.yes, is_keyed: naming.is_keyed, keeps_links: false });
+            InputStager::new(SendOptions { is_confirmed: flags.yes, is_keyed, keeps_links: false });
         spec.stdin = flags.stdin.as_ref().map(|path| stager.read_stdin(path.as_ref())).transpose()?;
         Self::new(spec, stager, naming)
     }
@@ -215,7 +214,7 @@ impl CommandFiles {
         policy: ClientPolicy,
         has_bars: bool,
     ) -> Result<PreparedJob, CliError> {
-        let outline = JobOutline::of(&self.spec, self.naming.is_keyed);
+        let outline = JobOutline::of(&self.spec, self.stager.options.is_keyed);
         let job = JobPreparation { policy, outline, with: &self.spec.with, needs_gpu: self.spec.needs_gpu, has_bars };
         let (prepared, _) = job.run(node, client, &mut self.stager).await?;
         Ok(*self.prepared.insert(prepared))
@@ -224,9 +223,6 @@ impl CommandFiles {
     /// See [`CommandSpec::fill`].
     pub(crate) fn fill(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         self.spec.fill(&self.stager, payload, is_keyed);
-        if is_keyed {
-            self.spec.add_twins_to_keyed(&self.stager, payload);
-        }
         if self.prepared.is_some_and(|prepared| prepared.has_inline_results) {
             payload.inline_out.set(true);
         }

@@ -172,12 +172,11 @@ pub(super) async fn run(
     let mut interrupt = InterruptListener::arm()?;
     let outlasts_terminal = !session.is_embedded() && super::outlasts_terminal(&task, args);
     let key = args.task.idempotency_key.as_deref();
-    // With a key, the request must equal one that an earlier version may have sent.
     let name = args
         .task
         .name
         .as_deref()
-        .filter(|name| key.is_none() && BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
+        .filter(|name| BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
 
     let body = to_json(&BatchTaskList { name, tasks: [task.into()] });
     let observer = software::observer(&session.client, &body);

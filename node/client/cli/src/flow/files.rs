@@ -147,8 +147,7 @@ impl FlowFiles {
                 }
             }
 
-            // In 0.2.0, an absolute path could work on a device without a sandbox.
-            if *is_moved && !(is_keyed && text.starts_with('/')) {
+            if *is_moved {
                 entry[MOVED_FIELD] = true.into();
             }
 

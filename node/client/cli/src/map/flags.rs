@@ -52,7 +52,7 @@ fn placed(here: &Path, text: &OsString, flag: &str) -> Result<PlacedInput, CliEr
 
 /// The line with the paths at which the device has the inputs that it names by absolute ones.
 fn redirected(line: &str, flags: &CommandFlags) -> String {
-    let naming = flags.naming(&[line.to_owned()], false);
+    let naming = flags.naming(&[line.to_owned()]);
     let inputs = flags.ins.iter().chain(&flags.data).filter_map(|text| input_name(text, "").ok());
     let moved =
         inputs.filter(|(path, _)| path.is_absolute()).filter_map(|(path, name)| naming.moved(&path, &name, None));
@@ -132,7 +132,7 @@ pub(super) fn of_line(
         unfilled.iter().map(|text| format!("--env {text}: replacement strings are not filled in beside a \""));
     let doubts = if files.here { Vec::new() } else { template.doubts() };
     let differences = template.differences(&sent).into_iter().chain(doubts).chain(unfilled);
-    let naming = InputNaming { may_climb: false, ..files.naming(&[redirected], false) };
+    let naming = InputNaming { may_climb: false, ..files.naming(&[redirected]) };
     let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
     let mut file_flags = FileFlags { outs: patterns(&files.outs), ..FileFlags::default() };
@@ -197,7 +197,7 @@ pub(super) fn of_line(
         checkpoint_every: files.checkpoint_every,
         ..CommandFlags::default()
     };
-    let mut input = CommandFiles::open(&rest, naming)?;
+    let mut input = CommandFiles::open(&rest, naming, false)?;
     // The layout sends them, as they are when each command starts.
     file_flags.common_ins =
         input.spec.ins.drain(..).filter_map(|file| Some((file.source.path()?.to_owned(), file.name))).collect();

@@ -40,10 +40,8 @@ pub(crate) struct ProgramSupply<'a> {
     pub(crate) policy: ClientPolicy,
     /// The job has `--here`, and so is meant to run as it does in this shell.
     pub(crate) has_folder: bool,
-    /// Its request must equal one that an earlier version may have sent with the same key.
+    /// It has an idempotency key, so its request must not depend on the programs that the devices have at the moment.
     pub(crate) is_fixed: bool,
-    /// It gets programs although it has a key, in the form in which earlier versions have added them.
-    pub(crate) keeps_old_form: bool,
     pub(crate) is_dry_run: bool,
     pub(crate) needs_gpu: bool,
     pub(crate) only_devices: Vec<String>,
@@ -134,7 +132,6 @@ impl<'a> ProgramSupply<'a> {
             policy,
             has_folder: false,
             is_fixed: false,
-            keeps_old_form: false,
             is_dry_run: false,
             needs_gpu: false,
             only_devices: Vec::new(),
@@ -342,7 +339,6 @@ impl<'a> ProgramSupply<'a> {
         }
 
         if addition.need == AdditionNeed::Optional
-            && !self.keeps_old_form
             && let Some(session) = session
             && let Some(name) = self.only_without_software(programs, session).await
         {
@@ -377,10 +373,10 @@ impl<'a> ProgramSupply<'a> {
         flags: &mut CommandFlags,
         session: Option<&NodeSession>,
     ) -> Result<(), CliError> {
-        let is_unasked = !self.keeps_old_form && (flags.with.is_empty() || AdditionNeed::among(&flags.with).is_some());
+        let is_unasked = flags.with.is_empty() || AdditionNeed::among(&flags.with).is_some();
         // Debian's system would add nothing to such programs, and hide those of the device.
         let is_whole = |name: &String| find_program(name).is_some_and(|path| is_whole_package(&path));
-        let needs_no_system = is_unasked && flags.with.is_empty() && addition.names.iter().all(is_whole);
+        let needs_no_system = flags.with.is_empty() && addition.names.iter().all(is_whole);
 
         let files =
             || Option::<Vec<_>>::from_iter(addition.names.iter().map(|name| ListedSoftware::of_program_file(name)));

@@ -1,7 +1,7 @@
 //! Decides under which paths a command finds its inputs.
 //!
-//! The input `a/b` is found at `a/b`. Command lines written for 0.2.0 expect it at `b`, so it gets that name, too,
-//! wherever the command may use it. `tests/cases/names.json` has examples.
+//! The input `a/b` is found at `a/b`. It gets the name `b`, too, wherever the command may use that.
+//! `tests/cases/names.json` has examples.
 //!
 //! In this file, `a/b` is the input's *path*, `b` its *name*, and `a` the *top* of the path. The *scripts* of a command are
 //! its short text inputs that the command line names.
@@ -22,9 +22,6 @@ pub struct InputNaming {
     pub command: String,
     /// The patterns of its results.
     pub outs: Vec<String>,
-    /// The request has an idempotency key. Such a request must stay as 0.2.0 wrote it, so its inputs get other places
-    /// only if the command could not work in 0.2.0.
-    pub is_keyed: bool,
     /// Inputs may lie above the command's directory, so that `../a` is found at `../a`.
     pub may_climb: bool,
     /// This process fetches the results, so they may lie above the command's directory, too.
@@ -150,22 +147,18 @@ impl InputNaming {
             // Otherwise `../b` keeps its path only if that is possible and the command uses the path.
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
             // `mkdir a` would fail if the input were at `a/b`.
-            _ if self.text().makes(top) || (self.is_keyed && self.mention(&format!("mkdir {top}")).is_some()) => {
-                Some(InputPlaces::Name)
-            }
+            _ if self.text().makes(top) => Some(InputPlaces::Name),
             // The command uses only the path, but one of its scripts uses the name.
             (Some(_), None)
-                if !self.is_keyed && !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
+                if !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
             {
                 Some(InputPlaces::Both)
             }
             (Some(_), None) => Some(InputPlaces::Path),
             // The name is that of a result and not of the input, as in `ffmpeg -i films/a.mp4 a.mp4`.
-            (Some(by_path), Some(by_name)) if by_path < by_name && is_result && !self.is_keyed => {
+            (Some(by_path), Some(by_name)) if by_path < by_name && is_result => {
                 Some(InputPlaces::Path)
             }
-            // The command could work in 0.2.0, so its request stays as it was.
-            _ if self.is_keyed => Some(InputPlaces::Name),
             (None, None) => None,
             // The command uses only the name, and could pick up a second copy at `a/b` by mistake.
             (None, Some(_))
@@ -179,11 +172,8 @@ impl InputNaming {
     }
 
     /// The change to the command's text for a local input that the command calls `path`, but finds as `name` on the
-    /// device. A request with a key is not changed, because `path` could work in 0.2.0 on a device without a sandbox.
+    /// device.
     pub fn moved(&self, path: &Path, name: &str, cwd: Option<&str>) -> Option<MovedInput> {
-        if self.is_keyed {
-            return None;
-        }
         MovedInput::new(&self.command, path.to_str()?, name, cwd)
     }
 

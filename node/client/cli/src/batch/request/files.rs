@@ -16,7 +16,6 @@ pub(super) fn spec(
     flags: &CommandFlags,
     values: &CommandValues<'_>,
     argv: &[String],
-    is_keyed: bool,
 ) -> Result<(CommandSpec, InputNaming), CliError> {
     let text = |flag: &OsString| values.text(&flag.to_string_lossy());
     if let Some(flag) = flags.ins.iter().chain(&flags.data).find(|flag| text(flag).is_empty()) {
@@ -33,7 +32,7 @@ pub(super) fn spec(
         cwd: flags.cwd.as_ref().map(|dir| values.text(dir)),
         ..flags.clone()
     };
-    let naming = filled.naming(argv, is_keyed);
+    let naming = filled.naming(argv);
     let mut spec = filled.spec(&naming.command, |text, flag| {
         Ok(NamedInput::new(text, path_and_name(Path::new(""), &text.to_string_lossy(), flag)?))
     })?;

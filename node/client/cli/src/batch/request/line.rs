@@ -29,23 +29,20 @@ fn names_file(args: &BatchSubmitArgs, line: &str) -> bool {
 }
 
 impl LineCommand {
-    /// A request with a key must equal that of earlier releases: 0.2.0 knew only `{}` in a command without files, and
-    /// 0.3.0 split no line.
-    pub(super) fn new(args: &BatchSubmitArgs, line: &str, number: u64, is_keyed: bool) -> Result<Self, CliError> {
-        let has_all_strings = args.files.is_given() || !is_keyed;
+    pub(super) fn new(args: &BatchSubmitArgs, line: &str, number: u64) -> Result<Self, CliError> {
         let mut command = Self { words: Vec::new(), notice: None };
         let mut has_placeholder = false;
         for (word, usage) in args.argv.iter().zip(uses(&args.argv)) {
             let mut values = values_in(word, line, number);
             // `${#}` belongs to the shell.
             values.retain(|(at, _)| {
-                &word[at.clone()] == PLACEHOLDER || (has_all_strings && !word[..at.start].ends_with('$'))
+                &word[at.clone()] == PLACEHOLDER || !word[..at.start].ends_with('$')
             });
             has_placeholder |= !values.is_empty();
 
             let unquoted = if usage == WordUse::Script { unquoted_values(word, &values) } else { None };
             let (source, notice) = match unquoted.filter(|_| !names_file(args, line)) {
-                Some(UnquotedValues::Arguments) if !is_keyed => (ValueSource::Words, Some(SPLIT)),
+                Some(UnquotedValues::Arguments) => (ValueSource::Words, Some(SPLIT)),
                 unquoted => (ValueSource::Lines, unquoted.map(|_| WHOLE)),
             };
             command.notice = command.notice.or(notice);

@@ -117,7 +117,7 @@ async fn submit(paths: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let supply = ProgramSupply::of_flags(paths, ClientPolicy::BATCH, &args.files, &args.task);
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
-    // With a key, the request must equal one that an earlier version may have sent.
+    // A description is a part of the batch's id, so one with a key gets only what the user has typed.
     if key.is_none() && !args.argv.is_empty() {
         let line = Vec::from_iter(args.argv.iter().map(|word| rc_scheduler::shell_word(word))).join(" ");
         args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());

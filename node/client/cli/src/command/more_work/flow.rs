@@ -47,7 +47,7 @@ pub(crate) async fn flow(paths: Option<NodePaths>, args: FlowArgs) -> Result<u8,
                 return crate::describe::command_files::print_preview(&files.preview(&paths, &plan, yes)?);
             }
 
-            // With a key, the request must equal one that an earlier version may have sent.
+            // A repeated key may come with the same flow in another file.
             if !is_keyed {
                 describe(&mut root, &file);
             }

@@ -258,7 +258,7 @@ async fn work(
 
 /// Checks the command after `--`, and lists its files.
 fn listed_command(paths: &NodePaths, args: &ScheduleAddArgs) -> Result<CommandFiles, CliError> {
-    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
+    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv), false)?;
     request::check(command_task(args, &files)?)?;
     files.list(paths)?;
     Ok(files)

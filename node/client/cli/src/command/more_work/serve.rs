@@ -324,9 +324,9 @@ fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliErr
 
 /// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
 fn listed(paths: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
-    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
     // A kept folder has its dates, as it has here.
-    files.stager.options.is_keyed = !args.files.here;
+    let is_undated = !args.files.here;
+    let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv), is_undated)?;
     let draft = task(args, &files)?;
     request::check(draft.clone())?;
 

@@ -191,13 +191,8 @@ fn unreadable(error: serde_json::Error) -> CliError {
 fn open_files(args: &SubmitArgs, input: &SubmitInput) -> Result<CommandFiles, CliError> {
     let is_keyed = args.task.idempotency_key.is_some();
     let has_own_key = input.file.as_ref().is_some_and(|text| text.contains("\"idempotency_key\""));
-    let naming = args
-        .files
-        .naming(&[input.file.as_slice(), input.payload.as_slice(), &args.param].concat(), is_keyed || has_own_key);
-
-    let mut files = CommandFiles::open(&args.files, naming)?;
-    files.stager.options.is_keyed = is_keyed;
-    Ok(files)
+    let naming = args.files.naming(&[input.file.as_slice(), input.payload.as_slice(), &args.param].concat());
+    CommandFiles::open(&args.files, naming, is_keyed || has_own_key)
 }
 
 /// Sets the fields of `-p` and `--module`.

@@ -78,15 +78,13 @@ pub(crate) async fn expand_flags(
     expand_software(&argv, flags, paths)?;
     if let Some(paths) = paths {
         private_variables::mark(flags, &private_names, paths).await;
-        // A request with a key must stay that of earlier versions.
-        if has_only_local && flags.ins.len() > typed_inputs && task.idempotency_key.is_none() {
+        if has_only_local && flags.ins.len() > typed_inputs {
             private_variables::mark_project(flags, paths).await;
         }
     }
     if let Some((paths, policy)) = paths.zip(policy) {
         let mut supply = ProgramSupply::of_flags(paths, policy, flags, &task);
-        // With --here, 0.5.0 has added programs in spite of a key.
-        supply.keeps_old_form = supply.is_fixed && flags.here;
+        // A command with --here must run as in this shell, even at the price of a conflict when its key is repeated.
         supply.is_fixed &= !flags.here;
         supply.for_flags(&argv, flags).await;
     }
