@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
-from . import _calls, _command, _compat, _dataclasses, _inputs, _shell, _task_map, _trace
+from . import _calls, _command, _dataclasses, _inputs, _shell, _task_map, _trace
 from ._calls import ApiCall, given, part, query
 from ._errors import RequestRefused, StillRunning, TaskFailed
 from ._fields import Argv, EventFilters, Files, Input, RunOptions, StoredTaskFields, TaskFields, TaskFilters, Unpack
@@ -102,7 +102,7 @@ class AsyncClient:
             call = _calls.post(f"/v1/tasks{query(wait=wait)}", _trace.labelled(task, context), key, prefer)
             return dict(await self._wire.call(call._replace(headers=given(**call.headers, traceparent=context))))
         except RequestRefused as error:
-            accepted = _compat.for_first_release(task, error)
+            accepted = None
             if error.code == "key_conflict" and error.matches:
                 # Two requests that differ only in their traces are one task, which keeps the first trace.
                 with suppress(RequestRefused):

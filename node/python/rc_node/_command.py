@@ -17,7 +17,7 @@ from urllib.parse import parse_qs
 
 from . import _calls, _here, _inputs, _shell
 from ._continued import MOUNTS_NOTICE, STOP_NOTICE, ContinuingRun, RepeatedRun
-from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
+from ._errors import CommandFailed, Error, NoDevice, TaskFailed
 from ._fields import Argv, Files, Input
 from ._files import SeenFile, SentFile, database_log, list_files, log
 from ._inputs import StoreOptions
@@ -64,10 +64,7 @@ class SentInputs:
 
 async def _inline_room(api: AsyncClient) -> int:
     """The bytes of files that may travel inside a task."""
-    # An older node lacks the route.
-    with suppress(RequestRefused):
-        return int((await api.get("/v1/blobs/inline"))["bytes"])
-    return 0
+    return int((await api.get("/v1/blobs/inline"))["bytes"])
 
 
 def _small(source: bytes | Path, room: int) -> bytes | None:
@@ -369,7 +366,7 @@ def excluding(fields: Json, devices: Iterable[str]) -> Json:
 
 
 def _pattern(out: str) -> str:
-    """A pattern as older devices match it, too: ``d/`` stands for all files below ``d``."""
+    """A pattern as devices match it: ``d/`` stands for all files below ``d``."""
     return out.removeprefix("./") + "**" if out.endswith("/") else out.removeprefix("./")
 
 

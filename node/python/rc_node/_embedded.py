@@ -12,7 +12,6 @@ import tempfile
 import threading
 from pathlib import Path
 
-from . import _compat
 from ._errors import NoNode
 from ._paths import program
 
@@ -96,8 +95,6 @@ def _start(node: _EmbeddedNode, data: Path) -> None:
         _end(node)
         said.seek(0)
         why = said.read(4096).decode(errors="replace").strip()
-    if _compat.cannot_embed(why):
-        raise NoNode(f"{name} is older than this package", hint="update rc-node, or start a node: rc-node")
     raise NoNode(f"the node did not start: {why or 'it said nothing'}")
 
 

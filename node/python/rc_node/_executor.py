@@ -19,7 +19,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Callable, TypeVar, overload
 
-from . import _command, _compat
+from . import _command
 from ._client import Client
 from ._errors import Error
 from ._fields import ExecutorOptions, NoOptions, Unpack
@@ -150,7 +150,7 @@ class Executor(BaseExecutor):
         #: The time that the latest process has spent outside its calls.
         self._start_seconds = 0.0
         self._job_id = os.urandom(8).hex()
-        self._is_shut = self._is_abandoned = self._uses_data = False
+        self._is_shut = self._is_abandoned = False
         self._broken: BaseException | None = None
         #: The devices that cannot run a function, and when that was found out.
         self._unfit: dict[int, tuple[Unfit, float]] = {}
@@ -308,7 +308,7 @@ class Executor(BaseExecutor):
         """Waits only briefly, because the node answers when the device with the worst link has."""
 
         def remove() -> None:
-            # An older node drops them later.
+            # After a failure, the node drops them later.
             with suppress(Error):
                 for start in range(0, len(tasks), _REMOVED_MAX):
                     self._client.remove_files(tasks[start : start + _REMOVED_MAX])
@@ -426,7 +426,6 @@ class Executor(BaseExecutor):
         slots, wanted = 0, self._fields.get("requirements") or {}
         with suppress(Error):
             able = [device for device in self._client.devices() if "command" in device["task_types"]]
-            self._uses_data = bool(able) and _compat.all_take_data(able)
             chosen = [each for each in able if {each["name"], each["id"]} & set(wanted.get("only_devices") or ())]
             able = chosen if len(chosen) == len(wanted.get("only_devices") or ()) > 0 else able
             self._able = {device["id"] for device in able}

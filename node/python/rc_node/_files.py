@@ -20,7 +20,7 @@ from typing import IO
 
 from ._results import Json
 
-#: Holds the details of the files in ``env``, where older devices accept them.
+#: Holds the details of the files in ``env``.
 _DETAILS = "RCNODE_FILES"
 log = logging.getLogger("rc_node")
 

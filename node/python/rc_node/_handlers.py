@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, Callable, NamedTuple, TypeVar, overload
 
-from . import _calls, _compat, _handler_process
+from . import _calls, _handler_process
 from ._client import Client
 from ._command import listed
 from ._errors import Error, RequestRefused
@@ -188,16 +188,12 @@ def _check_signature(task_type: str, handler: Handler) -> None:
 
 
 def _hold(client: Client, offer: dict[str, Any]) -> HeldRequest:
-    def for_older_node(refusal: RequestRefused) -> _calls.ApiCall | None:
-        older = _compat.first_protocol_offer(offer, refusal)
-        return None if older is None else _calls.post("/v1/handlers", older)
-
     try:
-        return HeldRequest(client, _calls.post("/v1/handlers", offer), for_older_node)
+        return HeldRequest(client, _calls.post("/v1/handlers", offer))
     except RequestRefused as refusal:
         if refusal.code != "no_such_path":
             raise
-        hint = "use a client without `url`, and rc-node 0.6.0 or later"
+        hint = "use a client without `url`"
         raise Error("this node takes no workers", code=refusal.code, hint=hint) from None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 from contextlib import closing, suppress
-from typing import Any, Callable
+from typing import Any
 
 from ._calls import ApiCall
 from ._client import Client
@@ -19,17 +19,11 @@ _CLOSE_SECONDS = 5.0
 
 
 class HeldRequest:
-    """Sends the request at once, and again after each restart of the node.
+    """Sends the request at once, and again after each restart of the node."""
 
-    After a refusal, ``fallback`` may return the request in a form that an older node accepts.
-    """
-
-    def __init__(
-        self, client: Client, call: ApiCall, fallback: Callable[[RequestRefused], ApiCall | None] = lambda _: None
-    ) -> None:
+    def __init__(self, client: Client, call: ApiCall) -> None:
         self._client = client
         self._call = call
-        self._fallback = fallback
         self._lock = threading.Lock()
         self._closed = threading.Event()
         self._refusal = ""
@@ -46,18 +40,9 @@ class HeldRequest:
         self._thread.join(_CLOSE_SECONDS)
 
     def _open(self) -> None:
-        try:
-            self._send(self._call)
-        except RequestRefused as refusal:
-            older_call = self._fallback(refusal)
-            if older_call is None:
-                raise
-            self._send(older_call)
-
-    def _send(self, call: ApiCall) -> None:
         self._exchange: Any = finish(self._client._wire.connect())
         try:
-            finish(self._exchange.begin(call))
+            finish(self._exchange.begin(self._call))
         except BaseException:
             self._exchange.connection.close()
             raise

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
-from . import _compat, _paths
+from . import _paths
 from ._errors import Error, NoNode
 from ._files import SeenFile, decoded_name, log
 from ._results import Json
@@ -86,7 +86,7 @@ def programs_of_shell(task: Json, node: Path) -> list[str]:
 
     keyed = ["--keyed"] if task.get("idempotency_key") else []
     answer, said = run_program(["store-input", f"--data-dir={node}", f"--for-task={text}", *keyed, "."])
-    # A program before 0.6.0 lacks the flag.
+    # The command then goes as it is.
     if answer is None:
         return []
     log_notices(said)
@@ -168,5 +168,5 @@ async def store(api: AsyncClient, path: Path, name: str, options: StoreOptions) 
             await api._wire.work(_pack, path, listed, options.is_keyed, archive)
             answer["entry"] = await api._upload("/v1/directories", archive)
     seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
-    origin = {"here": answer["here"], "hints": _compat.folder_hints(answer)} if options.is_folder else {}
+    origin = {"here": answer["here"], "hints": answer["hints"]} if options.is_folder else {}
     return {**answer["entry"], **origin, "path": name}, seen

@@ -81,7 +81,7 @@ def _recorded_pipe(data: Path) -> str | None:
 
 @cache
 def _ask_for_socket(name: str, data: str, _runtime_dir: Path | None) -> str:
-    """Asks the program, for a node that has noted nothing: it is older, its disk is full, or it does not run yet. The
+    """Asks the program, for a node that has noted nothing: its disk is full, or it does not run yet. The
     answer depends only on the arguments."""
     try:
         said = subprocess.run([name, "--data-dir", data, "socket-path"], stdin=subprocess.DEVNULL, capture_output=True)

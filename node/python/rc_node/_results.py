@@ -31,7 +31,7 @@ def _stream(fields: Mapping[str, Any], name: str) -> bytes:
 
 
 def _detail(raw: Json) -> str:
-    """Why a task waits, in plain words. A node of an older release sends only ``detail``."""
+    """Why a task waits, in plain words."""
     return str((raw.get("cause") or {}).get("text") or raw.get("detail") or "")
 
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO
 
-from . import _compat
+from . import _stored_results
 from ._errors import Error, TaskFailed
 from ._files import (
     SeenFile,
@@ -428,7 +428,7 @@ class FileSaver:
         sync_names([*self._written, *(path for path, _ in self._new_directories)])
 
     def _tell_differences(self, result: TaskOutcome) -> None:
-        for skipped, kind in _compat.skipped_files(self._value):
+        for skipped, kind in _stored_results.skipped_files(self._value):
             if kind == "special":
                 log.warning("not fetched: %s", skipped)
             elif not (kind == "link" and self._details.get("links")):

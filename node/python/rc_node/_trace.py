@@ -1,7 +1,7 @@
 """Carries the keyword ``traceparent`` to the node.
 
 The node ignores the HTTP header for a task with an idempotency key, because that task's id must follow from the request
-alone. Such a task carries its trace context in a label, which all versions store alike.
+alone. Such a task carries its trace context in a label.
 """
 
 from __future__ import annotations

@@ -114,7 +114,7 @@ class TaskActivities:
 
     async def _output(self, end: TaskOutcome, name: str) -> str:
         blob, why = end.value.get(f"{name}_blob"), "too long"
-        # An older node does not say which stream it has cut.
+        # A stored result may not say which stream was cut.
         if blob or not end.truncated or name not in end.raw.get("cut", [name]):
             data: bytes = await self._client.get_blob(blob) if blob else getattr(end, name)
             with suppress(UnicodeDecodeError):

@@ -457,7 +457,7 @@ class Away(NodeCase):
 
 
 class OtherServers(unittest.TestCase):
-    """Answers that today's node does not give: those of a proxy, of a node that dies, and of the first release."""
+    """Answers that today's node does not give: those of a proxy, and of a node that dies."""
 
     def ask(self, answer, *args):
         """The values or the errors' codes that both clients get from `call`."""
@@ -502,14 +502,6 @@ class OtherServers(unittest.TestCase):
             (b"SSH-2.0\r\n\r\n", "connection_lost"),
         ):
             self.assertEqual(self.ask(lambda _, answer=answer: answer, "echo"), [expected] * 2, answer)
-
-    def test_a_node_that_knows_no_keep_files_gets_the_task_without(self):
-        def answer(body):
-            refusal = b'{"title": "invalid", "detail": "`keep_files`: unknown field `keep_files`"}'
-            status, text = (400, refusal) if b"keep_files" in body else (200, self.DONE)
-            return b"HTTP/1.0 %d -\r\n\r\n%b" % (status, text)
-
-        self.assertEqual(self.ask(answer, "command", {"argv": ["wc"], "stdin_blob": "b"}), [7, 7])
 
 
 class Slow(unittest.TestCase):

@@ -1,4 +1,4 @@
-"""Programs and stored results of earlier releases. `.ci/run programs` runs the releases' own tests, too."""
+"""Programs and stored results of earlier releases."""
 
 import base64
 import pickle

@@ -47,7 +47,7 @@ class Embedded(unittest.TestCase):
                 self.assertEqual(socket_path(directory), socket, "the node has noted it")
             copy = directory.with_name("copy")
             copy.mkdir()
-            # Like an older node, this one has no note now.
+            # Like a node with a full disk, this one has no note now.
             shutil.move(directory / "socket-path", copy)
             self.assertEqual(socket_path(directory), socket)
             self.assertNotEqual(socket_path(copy), socket)

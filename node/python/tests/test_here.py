@@ -120,13 +120,6 @@ class Interface(NodeCase):
         self.client.run("mv a b", here=True, out_dir=other)
         self.assertEqual((os.listdir(), sorted(os.listdir(other))), (["a"], ["a", "b"]))
 
-    def test_an_older_program_only_sends(self):
-        older = self.directory / "older"
-        older.write_text(f'#!/bin/sh\n[ "$1" = store-input ] && "{rc_node.program()}" "$@" | sed s/hints/other/')
-        older.chmod(0o755)
-        with mock.patch.dict(os.environ, RC_NODE_PROGRAM=str(older)):
-            self.assertEqual((self.client.run("touch a", here=True).files, os.listdir()), (["a"], ["a"]))
-
 
 if __name__ == "__main__":
     unittest.main()

@@ -578,43 +578,6 @@ class Warm(PoolCase):
         self.assertEqual(self.output(code), ["[0, 1, 2]", "True"])
 
 
-class OldNode(Node):
-    def command(self, *words):
-        return [os.environ["RC_OLD_NODE"], *super().command(*words)[1:]]
-
-
-@unittest.skipUnless(os.environ.get("RC_OLD_NODE"), "RC_OLD_NODE names no program of an older release")
-class OldDevice(PoolCase):
-    options = ()
-
-    def test_calls_run_on_a_device_of_an_older_release(self):
-        ticket = self.client.get("/v1/invite")["ticket"]
-        self.addCleanup(OldNode(self.home, "--allow", "command", name="old", ticket=ticket).stop)
-        until(lambda: any("command" in device["task_types"] for device in self.client.devices()))
-        code = """
-        import tqdm
-        def load():
-            global K
-            K = 2
-        def f(name): print(tqdm.__name__); return K * open(name).read()
-        pool = rc_node.Executor(1, initializer=load, warm="1m", packages=["tqdm"])
-        print([len(text) for text in pool.map(f, ["small", "large.bin"])])
-        def count(_):
-            with open("small", "r+") as file: number = int(file.read()); file.seek(0); file.write(str(number + 1))
-        print(len(list(rc_node.Executor().map(count, range(4)))), open("small").read())
-        """
-        lines = self.output(code, {"small": "1", "large.bin": 300_000})
-        self.assertEqual(lines, ["tqdm", "tqdm", "[2, 600000]", "4 5"])
-
-    def test_the_package_works_with_a_running_node_of_an_older_release(self):
-        node = OldNode(self.home, "--allow", "command", name="alone")
-        self.addCleanup(node.stop)
-        with node.client() as client, rc_node.Executor(client) as executor:
-            client.run("cat a a > b", files={"a": b"1"}, out=["b"], out_dir=self.directory).check()
-            self.assertEqual((self.directory / "b").read_text(), "11")
-            self.assertEqual(len(executor.submit(bytes, 100_000).result(PATIENCE)), 100_000)
-
-
 class Software(PoolCase):
     options = ("--allow", "command,software")
 

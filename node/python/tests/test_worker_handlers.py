@@ -4,7 +4,6 @@ import json
 import os
 import subprocess
 import traceback
-import unittest
 from dataclasses import dataclass
 
 import rc_node
@@ -292,23 +291,3 @@ class Versions(HandlerCase):
 
         until(lambda: sum("shrink" in device["task_types"] for device in old_client.devices()) == 2)
         self.assertEqual(old_client.map("shrink", [{}] * 8), [7] * 8)
-
-
-class OldNode(Node):
-    def command(self, *words):
-        return [os.environ["RC_OLD_NODE"], *super().command(*words)[1:]]
-
-
-@unittest.skipUnless(os.environ.get("RC_OLD_NODE"), "RC_OLD_NODE names no program of an older release")
-class OnAnOldNode(HandlerCase):
-    def test_a_worker_speaks_the_first_protocol(self):
-        old = OldNode(self.top, name="old", ticket=self.client.get("/v1/invite")["ticket"])
-        self.addCleanup(old.kill)
-
-        with self.worker("worker.py", node=old):
-            self.assertEqual(self.client.call("resize", {"width": 2}, returns=Thumbnail), Thumbnail(4))
-            self.assertIn("ZeroDivisionError", str(self.failure("describe", "1 / 0")))
-            self.assertIn("needs rc-node 0.7.0", str(self.failure("count_down", 1)))
-
-            self.cancel_when_begun("linger_async", "awaits")
-            self.assertEqual(self.ledger(), ["began", "cleaned"])

@@ -12,7 +12,7 @@ import time
 from contextlib import suppress
 from typing import Any
 
-from .. import _command, _compat
+from .. import _command
 from .._client import Client
 from .._command import listed
 from .._pool import _modules, _packages, _project
@@ -77,7 +77,7 @@ class WorkerBundle:
         self._projects: dict[tuple[str, ...], _WorkerFiles] = {}
         self._software: dict[tuple[tuple[str, ...], ...], tuple[list[str], list[bytes]]] = {}
         self._uploads = ProjectUploads(client)
-        self._stored_at, self._has_data = -_STORED_SECONDS, False
+        self._stored_at = -_STORED_SECONDS
         names = _packages._required(["celery"])
         self._celery = tuple(name for name in names if name.lower().replace("_", "-") not in _COMMAND_LINE)
 
@@ -104,8 +104,6 @@ class WorkerBundle:
         """The payload of the command for a call. Takes its own options out of a task's ``fields``."""
         with self._lock, _project.lock:
             if time.monotonic() - self._stored_at >= _STORED_SECONDS:
-                able = [device for device in self._client.devices() if "command" in device["task_types"]]
-                self._has_data = _compat.all_take_data(able)
                 self._stored_at = time.monotonic()
                 self._uploads.forget()
             wanted = tuple(tuple(listed(fields.pop(name, None))) for name in ("software", "packages"))
@@ -117,7 +115,7 @@ class WorkerBundle:
             files, changes = project.packed(self._sources, _CHANGES_BYTES_MAX)
             # A task that may use files of the device means those.
             changes, roots = dict(changes), () if fields.get("sandbox") else project.redirected()
-            large = self._uploads.files(project, project.large, changes, _LARGE_FILES_MAX, self._has_data)
+            large = self._uploads.files(project, project.large, changes, _LARGE_FILES_MAX, may_mount=True)
             worker = pickle.dumps({**self._worker, "files": files, "cwd": project.cwd, "path": project.path}, 4)
             code = [self._uploads.blob(part) for part in (worker, *archives)]
         names = [entry["path"] for entry in code]
@@ -126,7 +124,7 @@ class WorkerBundle:
         python = _packages.interpreter(fields.pop("python", "python3"), wanted[0])
         payload: Json = {"argv": [python, *self._flags, "-c", _LOADER, *names]}
         more = {"with": software, "secrets": listed(fields.pop("secrets", None)), "out": [ANSWER_FILE]}
-        more.update(input_fields([*code, *large], self._has_data))
+        more.update(input_fields([*code, *large], uses_data=True))
         payload.update({name: value for name, value in more.items() if value})
         payload["env"] = {**env, "RCNODE_WARM": str(warm)} if warm and not more["secrets"] else env
         line = base64.b64encode(pickle.dumps({**call, "changes": changes, "roots": roots}, 4))

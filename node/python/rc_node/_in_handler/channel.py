@@ -44,9 +44,7 @@ def connected() -> NodeChannel:
         return current
     if PROTOCOL_VARIABLE in os.environ:
         raise NoNode("a child process of a handler cannot reach the node", hint="use the client in the handler itself")
-    raise NoNode(
-        "a handler cannot reach this node", hint="that needs rc-node 0.7.0 or later, on Linux, Android or macOS"
-    )
+    raise NoNode("a handler cannot reach this node", hint="that needs Linux, Android or macOS")
 
 
 def report_progress(percent: float, text: str = "") -> None:

@@ -211,7 +211,9 @@ class CallBatch:
             raise NoDevice("no device is left")
         for tries in range(_LOSSES_MAX, -1, -1):
             calls = [call for _, call in self.open.values()]
-            job = executor._packer.pack(calls, self._limits(), executor._uses_data, executor._heavy_max(self._mean))
+            job = executor._packer.pack(
+                calls, self._limits(), uses_data=True, heavy_max=executor._heavy_max(self._mean)
+            )
             self._count = job.count
             self._put_back(list(self.open)[job.count :])
             request = self._request(job.payload, executor._place_of(job, self.futures()[0].kind))

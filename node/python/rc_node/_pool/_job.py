@@ -286,7 +286,7 @@ class JobPacker:
         return list(chosen), len(calls)
 
     def pack(self, calls: Sequence[PreparedCall], limits: Json, uses_data: bool, heavy_max: int = 1) -> PackedJob:
-        """``limits`` are further fields of the job. ``uses_data`` says that all devices can keep read-only data. The
+        """``limits`` are further fields of the job. With ``uses_data``, files are read-only data, not copies. The
         job takes at most ``heavy_max`` calls if they bring much data."""
         setting, warm = calls[0].setting, self._options.warm
         snapshot, project, settings = setting.snapshot, setting.project, setting.settings

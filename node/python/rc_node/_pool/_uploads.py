@@ -28,7 +28,7 @@ _LOOK_SECONDS, _LOOK_PAUSE = 0.1, 20
 
 
 def input_fields(entries: Iterable[Json], uses_data: bool) -> Json:
-    """The ``in`` and the ``data`` of a payload. ``uses_data`` says that all devices can keep read-only data."""
+    """The ``in`` and the ``data`` of a payload. With ``uses_data``, files are read-only data, not copies."""
     fields: Json = {}
     for entry in sorted({entry["path"]: entry for entry in entries}.values(), key=lambda entry: entry["path"]):
         fields.setdefault("data" if uses_data or entry.get("directory") else "in", []).append(entry)

@@ -103,7 +103,7 @@ class PathGuard:
         #: The files outside the copy that were opened for writing.
         self.strays: set[str] = set()
         self.prefix, self._work = prefix, os.path.dirname(prefix)
-        # For a warm process, and on a device with 0.2.0, both are the work directory.
+        # For a warm process, both are the work directory.
         self._home, self._tmp = (os.environ.get(name) or self._work for name in ("HOME", "TMPDIR"))
         # The device may be the caller's, and have its Python and its work directories below a root.
         own = [self._work, sys.prefix, sys.base_prefix, *map(os.path.realpath, os.listdir(self._work)), *sys.path]

@@ -7,7 +7,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 import rc_node
-from rc_node import _compat
+from rc_node import _stored_results
 from rc_node._worker.output import HEADER
 
 from ._model import TaskStatus
@@ -53,8 +53,8 @@ class TaskResult:
     def read(cls, client: rc_node.Client, end: rc_node.TaskOutcome) -> TaskResult:
         result = cls(end.task_id, TaskStatus(end.status), end.value, end.error_message, end.error_class, end.device)
         result.execution_time = seconds_between(end.raw.get("started_at"), end.raw.get("finished_at"))
-        if end.stdout.startswith(_compat.FIRST_HEADER):
-            result.result_data, message = _compat.first_handler_result(end, client.get_blob)
+        if end.stdout.startswith(_stored_results.FIRST_HEADER):
+            result.result_data, message = _stored_results.first_handler_result(end, client.get_blob)
             if message is not None:
                 result.status, result.error_message = TaskStatus.FAILED, message
         if not end.stdout.startswith(HEADER):

@@ -2,7 +2,6 @@
 `test_celery_oracle` compares what tasks do."""
 
 import hashlib
-import os
 import re
 import signal
 import subprocess
@@ -11,7 +10,7 @@ import unittest
 from pathlib import Path
 
 from celery_rig import WorkerRig, until
-from support import PATIENCE, Node, NodeCase, cluster, environment
+from support import PATIENCE, NodeCase, cluster, environment
 
 MANUAL = Path(__file__).parents[3] / "docs/reference/programs/celery.md"
 PROJECT = """
@@ -261,28 +260,6 @@ class LostDevices(unittest.TestCase):
             rig.app.control.revoke("one", terminate=True)
             with nodes[0].client() as client:
                 until(lambda: not client.tasks("running"))
-
-
-class OldNode(Node):
-    def command(self, *words):
-        return [os.environ["RC_OLD_NODE"], *super().command(*words)[1:]]
-
-
-@unittest.skipUnless(os.environ.get("RC_OLD_NODE"), "RC_OLD_NODE names no program of an older release")
-class MixedCluster(unittest.TestCase):
-    def test_tasks_run_on_a_device_of_an_older_release(self):
-        with cluster(1) as nodes, nodes[0].client() as client:
-            ticket = client.get("/v1/invite")["ticket"]
-            nodes.append(OldNode(nodes[0].home, "--allow", "command", name="old", ticket=ticket))
-            until(lambda: any("command" in device["task_types"] for device in client.devices()))
-            rig = WorkerRig(self.addCleanup, nodes[0])
-            tasks = {"sends": "delay", "returns": "long", "dies": "kill", "slow": "catches"}
-            for name, how in tasks.items():
-                rig.task(name, how).apply_async(task_id=name, time_limit=1 if name == "slow" else None)
-            ends = [rig.reach(name)[1] for name in ["sent-delay", *tasks]]
-            self.assertEqual([ends[0], ends[1], len(ends[2])], [3, 2, 300_000])
-            self.assertEqual([type(end).__name__ for end in ends[3:]], ["WorkerLostError", "TimeLimitExceeded"])
-            self.assertEqual(rig.runs("dies", "dying"), 1)
 
 
 if __name__ == "__main__":
