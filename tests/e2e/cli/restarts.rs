@@ -6,6 +6,8 @@ use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
 use std::fs::{read_link, read_to_string};
+use std::io::{Read, Write};
+use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -187,4 +189,38 @@ fn a_restart_waits_for_input_from_a_pipe() {
     let rows = "seq 5000000; rc-node restart >&2 & sleep 4; echo end";
     let said = Workplace::new(&node).run(&format!("{{ {rows}; }} | rc-node exec -i -- wc -l"));
     assert_eq!((said.code, &*said.out), (0, "5000001\n"), "{}", said.err);
+}
+
+#[test]
+fn beside_an_outdated_node_a_verb_says_to_restart_it_and_stop_works() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = device(&dir, "attic", &[]);
+    std::fs::create_dir_all(&node.dir).expect("room");
+    let listener = UnixListener::bind(node.dir.join("node.sock")).expect("a socket");
+
+    // Answers until it is told to stop, and returns the paths of the requests.
+    let outdated = std::thread::spawn(move || {
+        let mut paths: Vec<String> = Vec::new();
+        for mut client in listener.incoming().flatten() {
+            client.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+            let mut request = [0; 4096];
+            let Ok(length @ 1..) = client.read(&mut request) else { continue };
+            paths.extend(String::from_utf8_lossy(&request[..length]).split(' ').nth(1).map(str::to_owned));
+
+            let body = r#"{"version":"0.6.0"}"#;
+            write!(client, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).expect("a client");
+            if paths.last().is_some_and(|path| path == "/v1/shutdown") {
+                break;
+            }
+        }
+        paths
+    });
+
+    for line in ["ps", "submit echo"] {
+        let said = node.say(&Vec::from_iter(line.split(' ')));
+        assert!(said.code == 1 && said.err.contains("still runs rc-node 0.6.0"), "{line}: {said:?}");
+        assert!(said.err.trim_end().ends_with(" restart"), "{line}: {said:?}");
+    }
+    node.say(&["stop"]);
+    assert_eq!(outdated.join().expect("no panic"), ["/v1/cluster", "/v1/cluster", "/v1/shutdown"]);
 }

@@ -19,7 +19,7 @@ pub use naming::{input_name, path_and_name};
 pub use rc_node_model::command::map_error::MapError;
 pub use rc_node_model::command::{replacement, template};
 pub(crate) use sent::sent_files;
-pub use sent::{NO_HASH, SentFile, find_twins, list_files, stand_in};
+pub use sent::{NO_HASH, SentFile, find_twins, list_files};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs, data_origin};
 
 use rc_node_base::file_details::out_pattern;

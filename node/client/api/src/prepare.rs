@@ -139,8 +139,8 @@ pub async fn prepare(
     Ok(PreparedJob { has_inline_results, outline, leaves_results: policy.leaves_results })
 }
 
-/// Asks the node how much of a command's files may travel inside its task. An older node lacks the route, and any
-/// other problem shows at the next request.
+/// Asks the node how much of a command's files may travel inside its task. A problem shows
+/// at the next request.
 pub async fn inline_room(client: &mut ApiClient) -> InlineRoom {
     client.call(INLINE_ROOM.call()).await.unwrap_or_default()
 }
@@ -154,7 +154,7 @@ async fn send_shell_programs(node: &LocalNode) {
     };
 
     // The first request has only the version of the list. The names follow if the node does not know that version.
-    // Errors are ignored, because an older node lacks the route.
+    // A problem shows at the next request.
     let mut client = ApiClient::new(&node.socket);
     if client.call(call(None)).await.is_ok_and(|is_known| !is_known) {
         drop(client.call(call(Some(programs_in(&dirs)))).await);

@@ -32,11 +32,7 @@ impl BlobSink for NodeBlobs<'_> {
 
     async fn missing(&self, hashes: &[BlobHash]) -> Result<Vec<BlobHash>, ClientError> {
         let body = serde_json::to_vec(&BlobList { blobs: hashes.to_vec() }).unwrap_or_default();
-        match ApiClient::new(&self.0.socket).call(MISSING_BLOBS.call().body(body)).await {
-            // An older node lacks the route. Any other problem shows when the blobs are stored.
-            Err(ClientError::Problem(_) | ClientError::Nonsense(_)) => Ok(hashes.to_vec()),
-            answer => answer.map(|missing| missing.blobs),
-        }
+        Ok(ApiClient::new(&self.0.socket).call(MISSING_BLOBS.call().body(body)).await?.blobs)
     }
 
     async fn put(&self, source: UploadSource, bytes: u64) -> Result<io::Result<BlobRef>, ClientError> {

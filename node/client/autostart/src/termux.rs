@@ -21,7 +21,7 @@ pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> A
         comment: ("# ", ""),
         text: text(&shell, &claim, start),
         start: vec![may(&["rm", "-f", &claim]), must(&["sh", "-c", start_now, &file.display().to_string()])],
-        // The script of an earlier release unlocks when it ends, perhaps after this one has begun.
+        // The script that this one replaces may unlock when it ends, perhaps after this one has begun.
         settle: vec![may(&["termux-wake-lock"])],
         restart: Vec::new(),
         // Android has no service manager; the node is told to stop, and the script ends with it.

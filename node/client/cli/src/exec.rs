@@ -275,17 +275,8 @@ fn outlasts_terminal(task: &TaskRequest, args: &ExecArgs) -> bool {
     has_no_pipe && request::check_at(task.clone(), None).is_ok_and(|task| TaskTraits::of(&task.spec).grant.is_none())
 }
 
-/// Sends the task, and once more without `keep_files` if the node is too old for that field.
 async fn submit(session: &mut NodeSession, task: TaskRequest) -> Result<Vec<AcceptedView>, CliError> {
-    let bars = progress_bars();
-    let body = |task| RequestBody { bytes: request::encode(task), many: false };
-
-    match send(session, body(task.clone()), None, &bars).await {
-        Err(error) if rc_node_model::compat::refuses_keep_files(&error.why) => {
-            send(session, body(TaskRequest { keep_files: None, ..task }), None, &bars).await
-        }
-        sent => sent,
-    }
+    send(session, RequestBody { bytes: request::encode(task), many: false }, None, &progress_bars()).await
 }
 
 /// Prints the id of a command that nobody watches.

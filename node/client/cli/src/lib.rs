@@ -16,6 +16,7 @@ mod flow;
 mod follow;
 mod help;
 mod interrupt;
+mod last_run;
 pub mod launcher;
 mod manual;
 mod map;

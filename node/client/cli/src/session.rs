@@ -7,12 +7,13 @@ use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, NodeThread};
 use super::system;
 use crate::client::{ApiClient, ClientError};
 use crate::dialog::StderrDialog;
+use crate::last_run::LastRun;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::LocalNode;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
-use rc_node_model::endpoint::ApiCall;
-use rc_node_model::problem::ErrorCode;
-use serde::de::DeserializeOwned;
+use rc_node_model::routes::CLUSTER;
+use rc_p2p::{RELEASE_MIN, is_outdated};
+use serde::Deserialize;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -174,24 +175,52 @@ pub(super) enum CommandPermission {
 impl NodeSession {
     /// Connects to the running node; an error if there is none.
     pub(super) async fn daemon(paths: &NodePaths) -> Result<Self, CliError> {
-        let mut client = ApiClient::new(&paths.socket);
-        client.connect().await.map_err(|error| CliError::from(error).with_start(&paths.start()))?;
-        Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
+        Self::connect(paths).await?.unless_outdated(paths).await
     }
 
     /// Connects to the running node, if there is one.
     pub(super) async fn if_running(paths: &NodePaths) -> Result<Option<Self>, CliError> {
-        match Self::daemon(paths).await {
+        match Self::of_any_release(paths).await? {
+            Some(session) => session.unless_outdated(paths).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Like [`Self::if_running`], also for an outdated node. The verbs that stop and replace a node need that.
+    pub(super) async fn of_any_release(paths: &NodePaths) -> Result<Option<Self>, CliError> {
+        match Self::connect(paths).await {
             Err(error) if error.exit == ExitKind::NoDaemon => Ok(None),
             session => session.map(Some),
         }
     }
 
-    /// Calls a route; `None` if the node lacks it, as one of an older version may.
-    pub(super) async fn call_if_known<A: DeserializeOwned>(&mut self, call: ApiCall<A>) -> Result<Option<A>, CliError> {
-        match self.client.call(call).await {
-            Err(ClientError::Problem(problem)) if *problem.code == *ErrorCode::NoRoute.word() => Ok(None),
-            answer => Ok(Some(answer?)),
+    async fn connect(paths: &NodePaths) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&paths.socket);
+        client.connect().await.map_err(|error| CliError::from(error).with_start(&paths.start()))?;
+        Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
+    }
+
+    /// Refuses a node that still runs a release before [`RELEASE_MIN`], because it would misread requests.
+    async fn unless_outdated(mut self, paths: &NodePaths) -> Result<Self, CliError> {
+        #[derive(Deserialize)]
+        struct NodeVersion {
+            version: String,
+        }
+
+        // Most nodes run this very program, which saves the request.
+        if LastRun::load(&paths.data_dir).is_some_and(|run| run.has_this_program()) {
+            return Ok(self);
+        }
+
+        // The verb's own request reports a node that does not answer.
+        match self.client.get(CLUSTER.path()).await {
+            Ok(NodeVersion { version }) if is_outdated(&version) => Err(CliError::new(
+                ExitKind::Failed,
+                format!("the node on this device still runs rc-node {version}"),
+                format!("this program needs a node of {RELEASE_MIN} or later"),
+                format!("{} restart", paths.start()),
+            )),
+            _ => Ok(self),
         }
     }
 
@@ -238,7 +267,7 @@ impl NodeSession {
             }
         }
 
-        Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
+        Self { client, data_dir: paths.data_dir.clone(), embedded: None }.unless_outdated(paths).await
     }
 
     /// The node runs in this process and ends with it.

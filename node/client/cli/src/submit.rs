@@ -11,13 +11,11 @@ use crate::output::{FormatPrinter, OutputFormat, short_id};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::NodeSession;
 use crate::software;
-use rc_node_base::text::mentions;
 use rc_node_client::follow::job_view;
 use rc_node_model::api::{AcceptedView, BatchAccepted, new_batch_id};
 use rc_node_model::command::payload::CommandPayload;
-use rc_node_model::compat;
 use rc_node_model::endpoint::ApiCall;
-use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
+use rc_node_model::routes::{SUBMIT, SubmitQuery};
 use rc_node_model::task::request::TaskRequest;
 use rc_node_model::task::trace::TraceContext;
 use rc_scheduler::ErrorClass;
@@ -31,9 +29,6 @@ pub(crate) async fn send(
     progress: &ProgressReporter,
 ) -> Result<Vec<AcceptedView>, CliError> {
     session.client.connect_through_restart().await?;
-    if mentions(&body.bytes, b"\"idempotency_key\":") {
-        warn_of_old_timeout(session, &body.bytes).await;
-    }
 
     // While the answer is pending, two further connections show the progress of copying blobs and resolving software.
     let blobs = transfers::blobs_of(progress, &body.bytes, None);
@@ -46,20 +41,6 @@ pub(crate) async fn send(
 
     software::tell(&software::notices_in(&answer));
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
-}
-
-/// Warns if a request with an idempotency key and without a timeout gets a default timeout, because a device runs the
-/// first release.
-pub(crate) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8]) {
-    if !mentions(request, b"\"timeout_seconds\":")
-        && let Ok(peers) = session.client.call(PEERS.call()).await
-        && let Some(old) = peers.iter().find(|peer| peer.version.as_deref().is_some_and(compat::adds_timeout))
-    {
-        ProgressReporter::stderr().notice(&format!(
-            "rc-node: {} runs version {FIRST_RELEASE}, so a task with a key is stopped after 5 min; set --timeout for more",
-            old.name
-        ));
-    }
 }
 
 /// Says where the tasks are stored. Each task is on at least `acks` devices, and `disks` has the names of devices that
@@ -122,9 +103,6 @@ pub(crate) async fn send_batch(
 ) -> Result<BatchAccepted, CliError> {
     check_key(key)?;
     session.client.connect_through_restart().await?;
-    if let Some(body) = key.and(call.body.as_ref()) {
-        warn_of_old_timeout(session, body).await;
-    }
     session.client.set_trace(request::trace_of(trace));
     let id = new_batch_id(None, rc_node_base::clock::now().wall_ms);
     session.client.set_early_batch(wait.map(|_| id));

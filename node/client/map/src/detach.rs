@@ -27,8 +27,8 @@ const MEMORY_BYTES_MAX: usize = 1 << 20;
 pub const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The error for a node that has not stored the job.
-pub fn node_too_old() -> CliError {
-    let hint = "if the running node is older than this program, start it again";
+pub fn job_not_stored() -> CliError {
+    let hint = "see `rc-node logs --node`";
     CliError::new(ExitKind::Failed, "the node cannot take the job over", "", hint)
 }
 

@@ -1,13 +1,15 @@
 //! Cuts the names of files into the groups that one command gets.
 
 use crate::layout::word_for;
-use rc_node_client::describe::template::{CommandTemplate, assignment};
+use rc_node_client::describe::template::CommandTemplate;
 use std::ffi::OsString;
 use std::path::Path;
 
 /// A group ends early when its names take this many bytes of the script. The script is one argument of the shell, and
 /// Linux allows 128 KiB for that.
 const SCRIPT_BYTES_MAX: usize = 96 << 10;
+/// The length of the entry for a directory in a payload, without its name.
+const DIRECTORY_BYTES: usize = 48;
 
 /// The group that is being filled.
 #[derive(Debug, Default)]
@@ -25,10 +27,9 @@ impl NameGroup {
             let word = word_for(here, Path::new(&name)).unwrap_or_else(|_| name.as_encoded_bytes().to_vec());
             let is_beside_last =
                 self.names.last().is_some_and(|last| Path::new(last).parent() == Path::new(&name).parent());
-            // The script has a line that makes each new directory, and names it twice. `assignment` only serves to estimate
-            // the length of that line, with the quotes that the name needs.
-            let mkdir_bytes = if is_beside_last { 0 } else { 2 * assignment("[ -d ] || mkdir -p --", &word).len() };
-            self.script_bytes += template.script_bytes(&word) + mkdir_bytes;
+            // The payload lists each new directory. JSON within JSON may double the length of its name.
+            let directory_bytes = if is_beside_last { 0 } else { 2 * word.len() + DIRECTORY_BYTES };
+            self.script_bytes += template.script_bytes(&word) + directory_bytes;
         }
 
         self.names.push(name);

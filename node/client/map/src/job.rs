@@ -480,7 +480,6 @@ impl<'a> MapJob<'a> {
         let failure = self.task_failure(view, output.as_mut());
         let returned = OutputFiles::of(view.result.as_deref());
         self.update_inline_window(view, &returned);
-        self.notices.extend(returned.older_device(view.device.as_deref()));
         self.notices.extend(returned.withheld_notices().map(|(_, text)| (NoticeKind::Differs, text)));
 
         self.deliver(view, &returned, output, failure).await

@@ -12,7 +12,7 @@ pub use stored::StoredLayout;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
 use rc_node_client::describe::input::without_data;
 use rc_node_client::describe::replacement::replaced_for_group;
-use rc_node_client::describe::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
+use rc_node_client::describe::template::{CommandTemplate, FileAccess, PathMention, quoted};
 use rc_node_client::system::{self, file_name, path_bytes};
 use rc_node_model::command::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
@@ -22,8 +22,7 @@ use std::fs::DirEntry;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// The directory in the command's work directory that holds all its files. Devices up to 0.2.0 make the work directory
-/// itself the home directory.
+/// The directory in the command's work directory that holds all its files.
 pub const ROOT: &str = "files";
 /// Most patterns for results in a payload, and the longest one in bytes.
 const PATTERNS_MAX: usize = 32;
@@ -550,22 +549,11 @@ impl JobLayout {
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
-    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. A file whose path is too long
-    /// or not UTF-8 is sent under a stand-in; `renamed` has these stand-ins, each with the real name.
-    pub fn script<'a>(&self, renamed: impl Iterator<Item = (String, &'a BytePath)>, hidden: &[PathBuf]) -> String {
+    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths.
+    pub fn script(&self, hidden: &[PathBuf]) -> String {
         let mut script = String::new();
         for path in hidden {
             script.push_str(&format!("[ -d {0} ] || rm -f -- {0} || exit 125\n", quoted(&self.below_base(path))));
-        }
-
-        // Older devices make no directories, and leave files whose names are no text under their stand-ins.
-        for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
-            script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
-        }
-
-        for (stand_in, name) in renamed {
-            script.push_str(&assignment("rc_file", &name.0));
-            script.push_str(&format!("[ ! -e {stand_in} ] || mv {stand_in} \"../$rc_file\" || exit 125\n"));
         }
 
         if self.here != self.base {

@@ -1,7 +1,7 @@
 //! Tells the cluster about the [job](rc_node_model::map_job) of a run, beside the work and without delaying it.
 
 use crate::client::ApiClient;
-use crate::detach::node_too_old;
+use crate::detach::job_not_stored;
 use crate::error::CliError;
 use crate::sent::{jobs_dir, json};
 use rc_node_client::LocalNode;
@@ -38,7 +38,7 @@ enum RecordState {
     Opening,
     Open,
     Cancelled,
-    /// The node has not stored the job, for example because it is older.
+    /// The node has not stored the job.
     Refused(CliError),
 }
 
@@ -77,7 +77,7 @@ impl JobRecord {
     /// Waits until the node has stored the job.
     pub async fn begun(&mut self) -> Result<(), CliError> {
         match self.state.wait_for(|state| !matches!(state, RecordState::Opening)).await.as_deref() {
-            Ok(RecordState::Refused(error)) => Err(CliError { why: error.in_one_line(), ..node_too_old() }),
+            Ok(RecordState::Refused(error)) => Err(CliError { why: error.in_one_line(), ..job_not_stored() }),
             _ => Ok(()),
         }
     }
@@ -181,13 +181,7 @@ impl JobReporter {
     }
 
     async fn store_head(&mut self, request: &MapJobRequest) -> Result<String, CliError> {
-        let mut head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(request))).await;
-        // A node before 0.6.0 refuses that field. The run then is a job of its own.
-        if head.is_err() && request.mends.is_some() {
-            let alone = MapJobRequest { mends: None, ..request.clone() };
-            head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(&alone))).await;
-        }
-        Ok(head?)
+        Ok(self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(request))).await?)
     }
 
     async fn send(&mut self, mut progress: MapProgress) -> Result<usize, CliError> {

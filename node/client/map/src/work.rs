@@ -31,7 +31,7 @@ use rc_node_client::deliver::KnownDisks;
 use rc_node_client::deliver::ResultWriter;
 use rc_node_client::describe::replacement::ReplacementString;
 use rc_node_client::describe::template::CommandTemplate;
-use rc_node_client::describe::{CommandSpec, NO_HASH, SentFile, StdinSpec, list_files, stand_in};
+use rc_node_client::describe::{CommandSpec, NO_HASH, SentFile, StdinSpec, list_files};
 use rc_node_client::prepare::InputStager;
 use rc_node_client::prepare::local_view::has_travelling_functions;
 use rc_node_model::api::{GB_BYTES, ResultView};
@@ -157,8 +157,6 @@ pub(crate) struct JobFiles {
     pub(crate) block: Option<String>,
     /// The content of the small files in `sent`.
     pub inline: InlineInputs,
-    /// The task may have inlined files, so it never goes to a device with version 0.1.0. "New" means any later version.
-    pub(crate) is_for_new_devices: bool,
     /// Files that the command names may be inside a directory of `sent`.
     pub(crate) are_packed: bool,
     /// The total length of the files in `sent`.
@@ -436,19 +434,15 @@ impl FileCommand {
 
     /// A payload that has only the command, as a program with arguments or as a script, and its working directory.
     fn bare_payload<'p>(&self, layout: &JobLayout, files: &JobFiles) -> (CommandPayload<'p>, String) {
-        // The script prepares the directory for older devices, and removes hidden files.
-        let needs_script = !files.is_for_new_devices || !files.hidden.is_empty();
-        if !needs_script
+        // Only the script removes hidden files.
+        if files.hidden.is_empty()
             && let Some(argv) = &layout.argv
             && let Ok(cwd) = String::from_utf8(layout.there(&self.here))
         {
             return (CommandPayload::of_argv(argv.clone()), cwd);
         }
 
-        // A file whose path the payload cannot hold is sent under a stand-in name, and the script renames it.
-        let unlisted = files.sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
-        let renamed = unlisted.map(|(index, file)| (stand_in(index), &file.name));
-        let script = layout.script(renamed, &files.hidden);
+        let script = layout.script(&files.hidden);
         let payload = if self.template.needs_bash() || has_travelling_functions(&self.spec.with) {
             CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script])
         } else {
@@ -493,7 +487,7 @@ impl FileCommand {
 
     /// Adds the labels that describe the job, and the command's position in it.
     fn add_labels(&self, task: &mut TaskRequest, following: FollowingWork) {
-        // The tasks of `watch` have idempotency keys, and must stay the same in every version.
+        // The tasks of `watch` have idempotency keys, and must be the same after a restart.
         if !self.watches {
             task.labels.insert(MAP_LABEL.to_owned(), self.label.clone());
         }
@@ -544,7 +538,7 @@ impl FileCommand {
         // The inlined files are added last, because the check in `apply` would decode and hash them once more.
         files.inline.apply(&mut payload, is_attended);
         let has_inline_results = payload.inline_out.clone().read() == Some(true);
-        if has_inline_results || (files.is_detached && files.is_for_new_devices) {
+        if has_inline_results || files.is_detached {
             // Only changed files come back. This device still has the files that it sent, and they would use up the
             // room for inlined results.
             payload.out_changed.set(true);

@@ -45,12 +45,12 @@ pub fn command_output(view: &ResultView) -> Option<CommandOutput> {
         Some(result) => serde_json::from_str(result.get()).ok()?,
         None => ResultOutput::default(),
     };
-    // Older versions do not name the type.
+    // Without the task's type, only an exit code shows that it was a command.
     if returned.return_code.is_none() && view.task_type.is_none() {
         return None;
     }
 
-    // Older versions do not say which stream is longer.
+    // A stored result may not say which stream was cut.
     let is_cut = |name: &str| view.truncated && (view.cut.is_empty() || view.cut.iter().any(|cut| cut == name));
     Some(CommandOutput {
         why_unstored: why_unstored(view, &returned),

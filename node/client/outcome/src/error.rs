@@ -6,7 +6,6 @@ use rc_node_client::FilesError;
 use rc_node_client::client::{ClientError, TransferError};
 use rc_node_client::describe::MapError;
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::compat;
 use rc_node_model::problem::{
     ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, VOLUME_NOT_FOUND,
     WORK_DIR_NOT_FOUND,
@@ -15,8 +14,6 @@ use rc_node_table::SweepError;
 use rc_node_tree::{TreeError, TreeFailure};
 use std::io::Write;
 
-/// The problem with a node of version 0.1.0.
-pub const NO_SOFTWARE: &str = "the running node is too old to install software";
 /// The advice for a mistake in `--with`.
 pub const SOFTWARE_HELP: &str = "see `rc-node help software`";
 
@@ -118,7 +115,7 @@ impl CliError {
         Self::new(exit, format!("cannot {verb} {name}"), system_reason(error), hint)
     }
 
-    /// Whether it is the error of a [file](Self::file) on a full disk. The released fields have no place for a kind.
+    /// Whether it is the error of a [file](Self::file) on a full disk.
     #[doc(hidden)]
     pub fn is_disk_full(&self) -> bool {
         [FULL_DISK_HINT, rc_node_client::deliver::NO_ROOM_HINT].contains(&self.hint.as_str())
@@ -255,15 +252,12 @@ impl From<SweepError> for CliError {
     }
 }
 
-/// The error for an answer that refuses the software of `--with`, also because the node's version knows none.
+/// The error for an answer that refuses the software of `--with`.
 fn software_refusal(problem: &ApiProblem) -> Option<CliError> {
-    if let Some(invalid) = InvalidRequest::parse(&problem.detail)
-        && ["payload.with", "with"].contains(&&*invalid.field)
-    {
-        return Some(CliError::new(ExitKind::Usage, "cannot install this software", invalid.message, SOFTWARE_HELP));
-    }
-    compat::knows_no_software(problem)
-        .then(|| CliError::usage(NO_SOFTWARE, "rc-node restart && rc-node allow command,software"))
+    let invalid = InvalidRequest::parse(&problem.detail)?;
+    let is_of_software = ["payload.with", "with"].contains(&&*invalid.field);
+    is_of_software
+        .then(|| CliError::new(ExitKind::Usage, "cannot install this software", invalid.message, SOFTWARE_HELP))
 }
 
 impl From<ApiProblem> for CliError {

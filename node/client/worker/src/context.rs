@@ -14,32 +14,28 @@ pub struct TaskContext {
     task: Arc<str>,
     attempt: u32,
     epoch: u64,
-    /// `None` beside a node that speaks only version 1.
-    node: Option<(Arc<NodePipes>, TaskNumber)>,
+    pipes: Arc<NodePipes>,
+    number: TaskNumber,
 }
 
 impl TaskContext {
     pub(crate) fn new(task: &TaskMessage, pipes: Arc<NodePipes>, number: TaskNumber) -> Self {
-        Self { task: task.id.as_str().into(), attempt: task.attempt, epoch: task.epoch, node: Some((pipes, number)) }
+        Self { task: task.id.as_str().into(), attempt: task.attempt, epoch: task.epoch, pipes, number }
     }
 
-    pub(crate) fn of_old_node() -> Self {
-        Self { task: "".into(), attempt: 0, epoch: 0, node: None }
-    }
-
-    /// The task's id. Empty beside rc-node 0.6.0, which does not tell it.
+    /// The task's id.
     #[must_use]
     pub fn task(&self) -> &str {
         &self.task
     }
 
-    /// Which attempt this is, from 1; 0 beside rc-node 0.6.0.
+    /// Which attempt this is, from 1.
     #[must_use]
     pub const fn attempt(&self) -> u32 {
         self.attempt
     }
 
-    /// The fencing token: a later attempt of the same task has a higher one. 0 beside rc-node 0.6.0.
+    /// The fencing token: a later attempt of the same task has a higher one.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
@@ -48,11 +44,8 @@ impl TaskContext {
     /// Reports progress, 0 to 100 percent.
     pub fn progress(&self, percent: u8, text: &str) {
         let percent = percent.min(100);
-        match &self.node {
-            // A report that cannot be sent is no reason to fail.
-            Some((pipes, number)) => drop(pipes.send(*number, &WorkerMessage::Progress { percent, text }, &[])),
-            None => eprintln!("{}", serde_json::json!({"progress": percent, "text": text})),
-        }
+        // A report that cannot be sent is no reason to fail.
+        drop(self.pipes.send(self.number, &WorkerMessage::Progress { percent, text }, &[]));
     }
 
     /// Runs one subtask with the default options, and returns its result.
@@ -78,8 +71,7 @@ impl TaskContext {
     /// The node has no room, or the task has stored too many blobs.
     pub fn put_blob(&self, bytes: impl AsRef<[u8]>) -> Result<String, CallError> {
         let bytes = bytes.as_ref();
-        let (pipes, number) = self.node.as_ref().ok_or(CallError::Unsupported)?;
-        pipes.ask(*number, |id| WorkerMessage::PutBlob { id, bytes: bytes.len() }, bytes, &mut io::sink())
+        self.pipes.ask(self.number, |id| WorkerMessage::PutBlob { id, bytes: bytes.len() }, bytes, &mut io::sink())
     }
 
     /// Returns the bytes of a blob, from whichever device has it.
@@ -97,8 +89,7 @@ impl TaskContext {
     /// # Errors
     /// As [`blob`](Self::blob), or `target` fails.
     pub fn copy_blob(&self, hash: &str, target: &mut impl Write) -> Result<(), CallError> {
-        let (pipes, number) = self.node.as_ref().ok_or(CallError::Unsupported)?;
-        pipes.ask(*number, |id| WorkerMessage::GetBlob { id, blob: hash }, &[], target)
+        self.pipes.ask(self.number, |id| WorkerMessage::GetBlob { id, blob: hash }, &[], target)
     }
 
     /// Sends a request that has no raw bytes, and returns the answer's value.
@@ -106,8 +97,7 @@ impl TaskContext {
         &self,
         request: impl FnOnce(u64) -> WorkerMessage<'a>,
     ) -> Result<T, CallError> {
-        let (pipes, number) = self.node.as_ref().ok_or(CallError::Unsupported)?;
-        pipes.ask(*number, request, &[], &mut io::sink())
+        self.pipes.ask(self.number, request, &[], &mut io::sink())
     }
 }
 

@@ -158,9 +158,6 @@ pub enum CallError {
         /// The field that differs, and how.
         why: String,
     },
-    /// The node is too old.
-    #[error("subtasks and blobs need rc-node 0.7.0 or later on this device")]
-    Unsupported,
     /// The context was used after its task had ended.
     #[error("the task has ended")]
     TaskEnded,

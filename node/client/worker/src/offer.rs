@@ -32,7 +32,7 @@ pub(crate) struct WorkerSettings {
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-#[derive(Clone, Serialize)]
+#[derive(Serialize)]
 struct Offer {
     handlers: BTreeMap<String, OfferedHandler>,
 }
@@ -46,8 +46,7 @@ struct OfferedHandler {
     env: BTreeMap<String, String>,
     run_ms_max: Option<u128>,
     memory_bytes_max: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    protocol: Option<u32>,
+    protocol: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     fingerprint: Option<String>,
 }
@@ -66,7 +65,7 @@ impl Offer {
             env: settings.env.clone(),
             run_ms_max: settings.timeout.map(|timeout| timeout.as_millis()),
             memory_bytes_max: settings.memory_bytes,
-            protocol: Some(2),
+            protocol: 2,
             fingerprint: settings.fingerprint.clone(),
         };
         handler.env.insert(DIRECTORY_VARIABLE.to_owned(), text_of(directory.into())?);
@@ -77,16 +76,6 @@ impl Offer {
             handlers.insert(task_type.clone(), handler.clone());
         }
         Ok(Self { handlers })
-    }
-
-    /// The offer without the fields that rc-node 0.6.0 refuses.
-    fn for_old_node(&self) -> Self {
-        let mut offer = self.clone();
-        for handler in offer.handlers.values_mut() {
-            handler.protocol = None;
-            handler.fingerprint = None;
-        }
-        offer
     }
 }
 
@@ -144,15 +133,6 @@ fn reopen(data_dir: &Path, offer: &Offer) -> OpenAnswer {
     }
 }
 
-fn open(data_dir: &Path, offer: &Offer) -> Result<OpenAnswer, WorkerError> {
-    match post(data_dir, offer) {
-        Err(WorkerError::Refused { message, .. }) if message.contains("unknown field") => {
-            post(data_dir, &offer.for_old_node())
-        }
-        answer => answer,
-    }
-}
-
 /// The body of a refusal.
 #[derive(Deserialize)]
 struct ApiProblem {
@@ -160,7 +140,7 @@ struct ApiProblem {
     detail: String,
 }
 
-fn post(data_dir: &Path, offer: &Offer) -> Result<OpenAnswer, WorkerError> {
+fn open(data_dir: &Path, offer: &Offer) -> Result<OpenAnswer, WorkerError> {
     let no_node = |source| WorkerError::NoNode { data_dir: data_dir.to_owned(), source };
     let body = serde_json::to_string(offer).map_err(|error| WorkerError::Program(error.into()))?;
     let request = format!(
@@ -171,12 +151,7 @@ fn post(data_dir: &Path, offer: &Offer) -> Result<OpenAnswer, WorkerError> {
     let mut answer = BufReader::new(system::connect(data_dir).map_err(no_node)?);
     answer.get_mut().write_all(request.as_bytes()).map_err(no_node)?;
     let Some(problem) = read_refusal(&mut answer).map_err(no_node)? else { return Ok(answer) };
-
-    let message = match problem.code.as_str() {
-        "no_such_path" => "it takes no workers; install rc-node 0.6.0 or later".to_owned(),
-        _ => problem.detail,
-    };
-    Err(WorkerError::Refused { code: problem.code, message })
+    Err(WorkerError::Refused { code: problem.code, message: problem.detail })
 }
 
 /// Reads the status, and the whole answer if that is a refusal.

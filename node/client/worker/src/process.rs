@@ -6,8 +6,7 @@ use crate::handler::{Handler, TaskEnd};
 use crate::pipes::{NodePipes, WorkerMessage};
 use crate::{TaskContext, TaskError, system};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -15,8 +14,6 @@ use std::sync::Arc;
 pub(crate) const TASK_TYPE_VARIABLE: &str = "RCNODE_WORKER_TASK_TYPE";
 /// The directory in which the worker was started.
 pub(crate) const DIRECTORY_VARIABLE: &str = "RCNODE_WORKER_DIRECTORY";
-/// Set by a node that speaks version 2 of the protocol.
-const PROTOCOL_VARIABLE: &str = "RC_WORKER_PROTOCOL";
 
 /// Answers tasks, and exits: the code after `Worker::serve` is for the worker, not for each of its processes.
 pub(crate) fn run(task_type: &str, mut handlers: BTreeMap<String, Handler<'_>>) -> ! {
@@ -28,13 +25,8 @@ pub(crate) fn run(task_type: &str, mut handlers: BTreeMap<String, Handler<'_>>) 
     let handler = handlers.remove(task_type).ok_or_else(|| {
         io::Error::other(format!("the worker's program no longer has the task type `{task_type}`; start it again"))
     });
-    let served = system::take_standard_pipes().and_then(|(from_node, to_node)| {
-        if std::env::var_os(PROTOCOL_VARIABLE).is_some() {
-            answer_tasks(&Arc::new(NodePipes::new(from_node, to_node)), handler)
-        } else {
-            answer_old_node(from_node, to_node, handler?)
-        }
-    });
+    let served = system::take_standard_pipes()
+        .and_then(|(from_node, to_node)| answer_tasks(&Arc::new(NodePipes::new(from_node, to_node)), handler));
 
     if let Err(error) = &served {
         eprintln!("{error}");
@@ -57,19 +49,6 @@ fn answer_tasks(pipes: &Arc<NodePipes>, handler: io::Result<Handler<'_>>) -> io:
             // The handler's state may be broken, so the next task gets a new process.
             TaskEnd::Panicked(why) => {
                 return pipes.end_task(&WorkerMessage::Error { error: &TaskError::task(why), ends_process: true });
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Speaks version 1, for rc-node 0.6.0: a line for each payload and each result. An error is the process's last line.
-fn answer_old_node(from_node: File, mut to_node: File, mut handler: Handler<'_>) -> io::Result<()> {
-    for payload in BufReader::new(from_node).lines() {
-        match call(&mut handler, &payload?, TaskContext::of_old_node()) {
-            TaskEnd::Completed(result) => writeln!(to_node, "{}", result.get().replace('\n', ""))?,
-            TaskEnd::Failed(TaskError { message, .. }) | TaskEnd::Rejected(message) | TaskEnd::Panicked(message) => {
-                return Err(io::Error::other(message.replace('\n', " ")));
             }
         }
     }

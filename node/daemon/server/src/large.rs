@@ -28,7 +28,7 @@ fn body_of(report: &TaskReport) -> Option<BlobRef> {
     report.outcome.as_ref().and_then(|outcome| BodyBlobs::of(&outcome.body).body)
 }
 
-/// Whether the header `Prefer` (RFC 7240) has this word. Older versions ignore the header, but would refuse a field.
+/// Whether the header `Prefer` (RFC 7240) has this word.
 pub(super) fn prefers(headers: &HeaderMap, word: &str) -> bool {
     let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|given| given.trim().eq_ignore_ascii_case(word))

@@ -1,7 +1,7 @@
 //! All readers of a command's words and of its error output.
 //!
 //! rc-node cannot know what a command does before it runs, nor why it has failed. Yet `exec --in d/x.txt -- cat x.txt`
-//! has to find its input as it did in 0.2.0, and `sh: 1: tool: not found` should move a command to a device with `tool`.
+//! has to find its input, and `sh: 1: tool: not found` should move a command to a device with `tool`.
 //! This crate has the guesses that such lines need. Its functions are pure: they get text, and read no file and no
 //! variable. The caller compares a guess with the disk or the device, and words the message.
 //!
@@ -43,8 +43,7 @@
 //! | [`errors::python`] | Python lacks a module | a hint; the suspected cause | `pair-late-import` |
 //! | [`errors::surroundings`] | the CPU is too old, or the sandbox or Android has refused a call | a hint; the suspected cause | `pair-printed-words` |
 //!
-//! The crate `software` reads the errors of the package managers that it starts itself, and `model::compat` reads the
-//! messages of older nodes. Neither reads a user's command.
+//! The crate `software` reads the errors of the package managers that it starts itself, but no user's command.
 
 #![forbid(unsafe_code)]
 

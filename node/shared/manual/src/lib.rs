@@ -10,10 +10,6 @@ mod terminal;
 pub use search::{ManualHit, search, section_text};
 pub use terminal::to_terminal;
 
-/// The topics of earlier releases that have no page of their own, each with the topic that opens instead.
-const REPLACED_TOPICS: [(&str, &str); 2] =
-    [("getting-started", "joining"), ("troubleshooting-details", "troubleshooting")];
-
 /// A page of the manual.
 pub struct ManualPage {
     /// The name of its file, without the ending.
@@ -27,9 +23,8 @@ pub struct ManualPage {
 }
 
 impl ManualPage {
-    /// The page with this topic, or the page that has replaced it.
+    /// The page with this topic.
     pub fn find(topic: &str) -> Option<&'static Self> {
-        let topic = REPLACED_TOPICS.iter().find(|(old, _)| *old == topic).map_or(topic, |(_, new)| *new);
         PAGES.iter().find(|page| page.topic == topic)
     }
 

@@ -43,7 +43,7 @@ pub struct FetchedFile {
     pub path: PathBuf,
     /// Its content.
     pub content: FetchedContent,
-    /// `None` from an older device, which reports no modes.
+    /// `None` if the result has no modes.
     pub(crate) device_mode: Option<u32>,
     pub(crate) device_date_ns: Option<i64>,
     /// The mode and the date that it gets if no local file exists.
@@ -72,10 +72,10 @@ pub enum OverwriteBasis<'a> {
 impl FetchedFile {
     /// Whether the command has left the file as it was sent.
     pub fn is_as_sent(&self, sent: &SentFile) -> bool {
-        // An older device reports only the content, and whether the file is executable.
-        let is_from_older_device = self.device_mode.is_none();
+        // A stored result without modes has only the content, and whether the file is executable.
+        let lacks_mode = self.device_mode.is_none();
         let was_made_executable = !sent.executable && self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
-        let looks_unchanged = is_from_older_device && self.content.blob == sent.blob && !was_made_executable;
+        let looks_unchanged = lacks_mode && self.content.blob == sent.blob && !was_made_executable;
         self.is_unchanged || looks_unchanged || (sent.has_twin && self.equals(sent))
     }
 

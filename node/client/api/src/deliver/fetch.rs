@@ -109,20 +109,8 @@ impl OutputFiles {
 
     /// Describes the limit that has kept files from coming back, if any has.
     fn limit(&self) -> Option<&str> {
-        let outdated =
-            "the device runs a version that returns only the first files; update it, or pack the files with tar";
+        let outdated = "the result has only the first files; run the command again";
         self.limit.as_deref().or(self.lacks_archive().then_some(outdated))
-    }
-
-    /// The notice for a device that has sent no details about the files, because it runs an older version.
-    pub fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
-        let device = device?;
-        if !self.are_listed() || self.details.is_some() {
-            return None;
-        }
-        let text =
-            format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
-        Some((NoticeKind::Differs, text))
     }
 
     /// Names the files that no pattern matches, and says how to get them.
@@ -332,7 +320,7 @@ impl OutputFiles {
         FetchedFile {
             path,
             content,
-            // The archive of an older device has modes, too, but they count only if the device has sent details.
+            // An archive always has modes, but they are the command's only if the result has details.
             device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
             device_date_ns: file.modified_ns,
             attributes: self.attributes(file, usual),

@@ -141,7 +141,7 @@ impl<'a> ResultRoom<'a> {
             let mut query = FreeDiskQuery::default();
             query.bytes = need.now.max(need.in_all);
             let call = FREE_DISK.call().query(&query);
-            // A node before 0.6.0 lacks the route.
+            // If the node frees nothing, `make_room` reports the lack of room.
             drop(ApiClient::new(&self.node.socket).request(call.method, &call.uri, None).await);
         }
         locked(&EVICTOR).make_room(&store, dir, need)

@@ -450,15 +450,12 @@ impl<'a> FileSaver<'a> {
         for skipped in left.stayed() {
             self.tell(NoticeKind::NotFetched, format!("not fetched: {skipped}"));
         }
-        if let Some((kind, text)) = left.older_device(view.device.as_deref()) {
-            self.tell(kind, text);
-        }
         self.state.borrow_mut().missing.extend(left.gaps());
 
         let outs = self.spec().map_or(&[][..], |spec| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
         let Some(details) = &left.details else {
-            // The device runs an older version, or has not looked for files, so the unmatched patterns are not known.
+            // Without details, as when the device has not looked for files, the unmatched patterns are not known.
             if !outs.is_empty() && is_empty && !dir.is_folder {
                 self.tell(NoticeKind::Unmatched, format!("{}: {}", outs.join(", "), why_none(left)));
             }

@@ -98,9 +98,7 @@ pub fn find_twins(mut files: Vec<(&Path, &mut SentFile)>) -> Vec<FileLink> {
 }
 
 /// A substitute name for the file at this index of `in`, if `in` cannot hold its path. The real path is in the details.
-/// Older devices do not read that path, and put the file under the substitute name into the first directory of its
-/// path.
-pub fn stand_in(at: usize) -> String {
+fn stand_in(at: usize) -> String {
     format!("rc-input-{at}")
 }
 

@@ -35,7 +35,7 @@ impl NoFitReason {
             .then(|| Self::new(task.cause.as_ref(), task.detail.as_ref()))
     }
 
-    /// The reason with this code or, from an older node, this text.
+    /// The reason with this code or, without a code, this text.
     pub fn new(cause: Option<&CodedReason>, detail: Option<&String>) -> Self {
         let unknown = |unmet: &CodedReason| match unmet.kind() {
             ReasonKind::TypeUnknown { task_type } => Some(task_type.clone()),

@@ -50,7 +50,7 @@ Examples:
   rc-node peers certify --worker tv-box --worker tablet
   rc-node peers certify --without stolen-phone
 All other devices must be online and run this version. Prints a recovery phrase, once: write it down and \
-keep it with your house keys. This cannot be undone, and ends support for older versions of rc-node. \
+keep it with your house keys. This cannot be undone. \
 `rc-node help security` says who can do what afterwards.")]
     Certify {
         /// Do not let this device invite or revoke others; phones may not anyway; may be repeated

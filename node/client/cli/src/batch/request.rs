@@ -202,14 +202,10 @@ impl<'a> BatchInput<'a> {
     }
 
     /// The command for a number, a line or a row, and all that goes with it.
-    fn command(
-        &self,
-        index: usize,
-    ) -> Result<(CommandPayload<'static>, CommandSpec, InputNaming), CliError> {
+    fn command(&self, index: usize) -> Result<(CommandPayload<'static>, CommandSpec, InputNaming), CliError> {
         let BatchSubmitArgs { argv, files: flags, .. } = self.args;
         let with_spec = |words: Vec<String>, values: CommandValues<'_>| {
-            let (spec, naming) =
-                files::spec(flags, &values, &words).map_err(|error| self.in_row(index, error))?;
+            let (spec, naming) = files::spec(flags, &values, &words).map_err(|error| self.in_row(index, error))?;
             Ok((CommandPayload { cwd: spec.cwd.clone().into(), ..CommandPayload::of_argv(words) }, spec, naming))
         };
 

@@ -15,7 +15,7 @@ pub(crate) fn of_device(device: &str) -> BreakageQuery {
 pub(crate) async fn tell(client: &mut ApiClient, removal: &BreakageQuery) -> bool {
     let broken = match client.call(BREAKAGE.call().query(removal)).await {
         Ok(broken) => broken,
-        // The command itself reports a wrong name, and a node of an older version does not have the route.
+        // The command itself reports a wrong name.
         Err(ClientError::Problem(problem)) if problem.status < 500 => return false,
         Err(error) => {
             StderrDialog.notice(&format!("cannot find out what this would break: {error}"));

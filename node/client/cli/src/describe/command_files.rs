@@ -65,12 +65,7 @@ impl CommandFlags {
         let command =
             if self.here { String::new() } else { [words, &self.env, self.cwd.as_slice()].concat().join(" ") };
         // From another directory, `..` means something else than here.
-        InputNaming {
-            command,
-            outs: patterns(&self.outs),
-            may_climb: self.cwd.is_none(),
-            may_save_above: false,
-        }
+        InputNaming { command, outs: patterns(&self.outs), may_climb: self.cwd.is_none(), may_save_above: false }
     }
 
     pub(crate) const fn given(&self) -> GivenFlags {
@@ -177,8 +172,7 @@ impl CommandFiles {
     /// Checks the files that the flags name; nothing is sent yet. `is_keyed`: see [`SendOptions`].
     pub(crate) fn open(flags: &CommandFlags, naming: InputNaming, is_keyed: bool) -> Result<Self, CliError> {
         let mut spec = flags.spec(&naming.command, |text, flag| Ok(NamedInput::new(text, input_name(text, flag)?)))?;
-        let mut stager =
-            InputStager::new(SendOptions { is_confirmed: flags.yes, is_keyed, keeps_links: false });
+        let mut stager = InputStager::new(SendOptions { is_confirmed: flags.yes, is_keyed, keeps_links: false });
         spec.stdin = flags.stdin.as_ref().map(|path| stager.read_stdin(path.as_ref())).transpose()?;
         Self::new(spec, stager, naming)
     }

@@ -172,11 +172,7 @@ pub(super) async fn run(
     let mut interrupt = InterruptListener::arm()?;
     let outlasts_terminal = !session.is_embedded() && super::outlasts_terminal(&task, args);
     let key = args.task.idempotency_key.as_deref();
-    let name = args
-        .task
-        .name
-        .as_deref()
-        .filter(|name| BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
+    let name = args.task.name.as_deref().filter(|name| BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
 
     let body = to_json(&BatchTaskList { name, tasks: [task.into()] });
     let observer = software::observer(&session.client, &body);

@@ -249,7 +249,7 @@ fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     }
 
     if would.remedies.is_empty() {
-        // A node of an older release sends only strings.
+        // Some remedies have no code, such as waiting for software that a device has failed to install.
         parts.extend(would.when.iter().map(|what| format!("when {what}")).chain(would.owner.iter().cloned()));
         without.clone_from(&would.flags);
     }
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn remedies_of_an_older_node_are_shown_as_they_are() {
+    fn remedies_without_codes_are_shown_as_they_are() {
         let would =
             r#"{"flags": ["--min-cpu-cores 2"], "when": ["it is heard again"], "owner": ["--allow wasm there"]}"#;
         assert_eq!(

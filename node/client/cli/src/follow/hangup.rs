@@ -9,8 +9,7 @@ use std::time::Duration;
 /// Long enough for a night, and for a command of hours on a slow device.
 const GRACE_HOURS: u64 = 12;
 
-/// Gives a task its time to finish if it has started. Returns `false` if the caller has to cancel the task, as with a node
-/// before 0.7.0.
+/// Gives a task its time to finish if it has started. Returns `false` if the caller has to cancel the task.
 pub(crate) async fn leave_running(client: &mut ApiClient, task: &str) -> bool {
     match client.call(TASK.of(task).query(&NOT_LIVE)).await.ok().and_then(|task| task.status()) {
         Some(Status::Running) => {
@@ -23,7 +22,7 @@ pub(crate) async fn leave_running(client: &mut ApiClient, task: &str) -> bool {
 
 /// Lets a task run to its end, because somebody waits for it again.
 pub(crate) async fn withdraw_limit(client: &mut ApiClient, task: &str) {
-    // An older node has set none.
+    // The caller's wait reports a node that does not answer.
     drop(client.call(CANCEL_LATER.of(task).query(&CancelLaterQuery::default())).await);
 }
 

@@ -114,7 +114,7 @@ pub(crate) async fn print<W: std::io::Write>(
     let usage = if has_ends && job.is_none() { usage::total(session, view).await } else { None };
     let batch = job.as_ref().map_or(Some(&view.batch_id), |job| job.progress.detached.as_ref().map(|it| &it.batch_id));
     let mut remarks = match batch.filter(|_| has_ends) {
-        // An older node does not know the route.
+        // The job is shown without its remarks rather than not at all.
         Some(batch) => session.client.call(BATCH_REMARKS.of(batch)).await.unwrap_or_default(),
         None => Default::default(),
     };
@@ -143,7 +143,7 @@ async fn delivery_of(session: &mut NodeSession, view: &BatchView) -> Result<Opti
 
 /// Prints the remarks about a job whose details are not shown.
 async fn tell_remarks(session: &mut NodeSession, view: &BatchView) {
-    // An older node does not know the route.
+    // The job is shown without its remarks rather than not at all.
     let remarks = session.client.call(BATCH_REMARKS.of(&view.batch_id)).await.unwrap_or_default();
     for text in remarks.lines() {
         let text = crate::software::remark_for_shell(text, view.failed > 0);

@@ -166,8 +166,7 @@ fn the_command_line_accepts_every_example() {
         }
     }
     assert!(bad.is_empty(), "refused:\n{}", bad.join("\n"));
-    // The first release has only its README.
-    assert!(seen > if root().join("node/docs").exists() { 100 } else { 40 }, "only {seen} command lines were found");
+    assert!(seen > 100, "only {seen} command lines were found");
 }
 
 #[test]
@@ -180,13 +179,13 @@ fn every_page_is_a_topic_and_the_readme_leads_to_them() {
 
 #[test]
 fn topics_keep_their_names() {
-    let known = "getting-started configuration phone away-from-home laptop tasks running-commands retries requirements \
+    let known = "configuration phone away-from-home laptop tasks running-commands retries requirements \
                  task-json conventions built-in-types task-types files software checkpoints secrets storage \
                  batches-and-flows schedules services placement owner-policy sandbox web-page watching notifications \
                  http-api python celery temporal assistants security troubleshooting upgrading glossary architecture \
                  figures retire-cluster tutorial windows cookbook many-files new-files map-jobs sweeps volumes \
                  commands executor install which-command getting-help images undoing limits systems rust devices \
-                 phones-and-laptops one-command jobs-and-undo python-and-rust promises troubleshooting-details";
+                 phones-and-laptops one-command jobs-and-undo python-and-rust promises";
     for topic in known.split(' ') {
         assert!(asked_for(["help", topic].map(OsString::from).into_iter()).is_some(), "{topic}");
     }

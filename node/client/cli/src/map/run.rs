@@ -20,7 +20,7 @@ use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_client::follow::{DelayWatch, open_tasks};
-use rc_node_map::detach::{DetachedBatch, check_room, node_too_old};
+use rc_node_map::detach::{DetachedBatch, check_room, job_not_stored};
 use rc_node_map::groups::NameGroup;
 use rc_node_map::job::JobOutcome;
 use rc_node_map::journal::JournalEntry;
@@ -242,7 +242,7 @@ impl<'a> MapRun<'a> {
                 let listed = self.names.next().await?;
                 self.plan(session, listed).await?;
             }
-            self.record.as_mut().ok_or_else(node_too_old)?.begun().await?;
+            self.record.as_mut().ok_or_else(job_not_stored)?.begun().await?;
             let bytes = self.planned.bytes().saturating_add(self.limits.bytes);
             detach::check_flags(self.args)?;
             if let Some(warning) = check_room(&mut session.client, bytes, &work.inputs).await? {
@@ -274,7 +274,7 @@ impl<'a> MapRun<'a> {
         };
         let mut progress = self.report.job_progress(self.names.total(), 0);
         progress.detached = submitted.as_ref().map(|submitted| submitted.commands.clone());
-        let disks = self.record.take().ok_or_else(node_too_old)?.end(progress).await?;
+        let disks = self.record.take().ok_or_else(job_not_stored)?.end(progress).await?;
 
         let name = self.args.each.task.name.clone().unwrap_or_else(|| work.job_id());
         let code = tokio::select! {

@@ -102,7 +102,7 @@ pub(crate) fn would_help(program: Option<&Path>) -> bool {
         (view_use.has_folder || !is_in_folder || !is_called_by_path)
             && ShellOffer::of_this_process([]).has_program(program)
     };
-    program.is_none_or(is_found) && survey::of_cluster().is_ok_and(|survey| !survey.able.is_empty())
+    program.is_none_or(is_found) && !survey::of_cluster().able.is_empty()
 }
 
 /// Leaves out the notice about the devices that cannot take part.
@@ -145,7 +145,7 @@ fn offer(paths: &NodePaths, mut named: Vec<PathBuf>) -> Result<ViewRef, Box<dyn 
         return Ok(ViewRef::new(DeviceId([0; 16]), id));
     }
 
-    let survey = survey::of_cluster()?;
+    let survey = survey::of_cluster();
     if view_use.purpose != ViewPurpose::Planned {
         getrandom::fill(&mut id.0)?;
         ShellOffer::of_this_process(named).store(&paths.data_dir, id)?;

@@ -5,9 +5,6 @@ use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::session::NodePaths;
 use rc_node_client::describe::env_file::EnvVariables;
-use rc_node_model::api::PeerView;
-use rc_node_model::compat::takes_env_blob;
-use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::PEERS;
 use rc_node_model::task::privacy::PRIVATE_NAMES_VARIABLE;
 
@@ -28,7 +25,7 @@ pub(crate) async fn mark_project(flags: &mut CommandFlags, paths: &NodePaths) {
     }
 }
 
-/// Marks the variables with these names, if the cluster needs that.
+/// Marks the variables with these names, if the cluster is certified and so may have guests.
 pub(crate) async fn mark(flags: &mut CommandFlags, names: &[String], paths: &NodePaths) {
     if names.is_empty() {
         return;
@@ -36,17 +33,9 @@ pub(crate) async fn mark(flags: &mut CommandFlags, names: &[String], paths: &Nod
 
     // Without an answer, the node decides.
     let peers = ApiClient::new(&paths.socket).call(PEERS.call()).await;
-    if peers.ok().is_none_or(|peers| needs_privacy(&peers)) {
+    if peers.ok().is_none_or(|peers| peers.iter().any(|peer| peer.membership_role().is_some())) {
         flags.env.push(format!("{PRIVATE_NAMES_VARIABLE}={}", names.join(" ")));
     }
-}
-
-/// Older devices cannot run a command with private variables, so they lose such work only for the sake of a guest.
-fn needs_privacy(peers: &[PeerView]) -> bool {
-    let roles: Vec<_> = peers.iter().filter_map(PeerView::membership_role).collect();
-    let has_guest = roles.iter().any(|role| matches!(role, MembershipRole::SubmitOnly | MembershipRole::WorkerOnly));
-    let are_all_new = peers.iter().filter_map(|peer| peer.version.as_deref()).all(takes_env_blob);
-    has_guest || (!roles.is_empty() && are_all_new)
 }
 
 /// The names that an entry of `--env` lists, if it is the mark.

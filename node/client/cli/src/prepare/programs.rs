@@ -21,7 +21,7 @@ use rc_node_client::describe::software_lists::{ListedSoftware, find_program, is_
 use rc_node_model::api::ResultView;
 use rc_node_model::command::local_view::ViewRef;
 use rc_node_model::command::software_request::{ADDED_MARK, AdditionNeed, SoftwareRequest};
-use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
+use rc_node_model::routes::{MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
 use rc_node_packages::further_packages::LOCAL;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -313,16 +313,7 @@ impl<'a> ProgramSupply<'a> {
         search.names.extend(wanted.keys().cloned());
         search.only_devices.clone_from(&self.only_devices);
         search.exclude_devices.clone_from(&self.exclude_devices);
-        if let Ok(findings) = client.call(SURVEY_PROGRAMS.call().body(to_json(&search))).await {
-            return findings;
-        }
-
-        // A node of 0.5.0 knows only missing programs, and an older one nothing.
-        search.names.retain(|name| !name.starts_with(MODULE_PREFIX));
-        search.trusts_old_answers = false;
-        let mut findings = ProgramFindings::default();
-        findings.missing = client.call(MISSING_PROGRAMS.call().body(to_json(&search))).await.unwrap_or_default();
-        findings
+        client.call(SURVEY_PROGRAMS.call().body(to_json(&search))).await.unwrap_or_default()
     }
 
     /// Adds programs, and returns whether that has worked. Otherwise the command runs as typed.

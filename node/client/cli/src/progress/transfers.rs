@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// The time between two looks.
 const PERIOD: Duration = Duration::from_millis(500);
-/// A device that has not answered so often in a row is not asked again: older versions never do.
+/// A device that has not answered so often in a row is not asked again.
 const SILENCES_MAX: u32 = 5;
 
 /// Does `work`, and meanwhile calls `look` again and again.

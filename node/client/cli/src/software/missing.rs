@@ -26,10 +26,6 @@ const UNSTARTED: &str = "cannot start `";
 
 /// The message of a command's error. For a module of the user, it says which file to send.
 pub(crate) fn error_words(view: &ResultView, message: &str) -> String {
-    if compat::refuses_software(message) {
-        // The first release accepts a task with any payload.
-        return format!("{}; restart it with this version of rc-node", crate::error::NO_SOFTWARE);
-    }
     if let Some(advice) = advice_for_shell(view, command_output(view).as_ref().map_or(&[], |output| output.stderr())) {
         return advice;
     }

@@ -63,11 +63,7 @@ impl ResultCommit<'_> {
         let given = self.given_at(&path);
         let is_same = given.and_then(|given| given.sent.as_ref()).is_some_and(|sent| blob == Some(&sent.blob));
         let is_listed_in = |list: &[BytePath]| list.iter().any(|listed| listed.0 == path_bytes(name));
-        let is_unchanged = match &returned.details {
-            Some(details) => is_listed_in(&details.unchanged),
-            // An older device sends no details. A wanted result is then taken even if it has the content that was sent.
-            None => is_same && !(self.has_succeeded && self.layout.is_wanted(&path)),
-        };
+        let is_unchanged = returned.details.as_ref().is_some_and(|details| is_listed_in(&details.unchanged));
         if is_unchanged || !self.wants(&path) {
             return Ok(FileDestination::Nowhere);
         }

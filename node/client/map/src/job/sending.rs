@@ -105,8 +105,6 @@ impl MapJob<'_> {
         }
 
         files.inline = InlineInputs::new(self.admit_inline(is_detached));
-        // The node offers room for inlined files only if all devices are new enough to take them.
-        files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.spec.text_bytes());
         self.give_block(&mut files).await?;
 
@@ -146,7 +144,7 @@ impl MapJob<'_> {
 
     /// Whether the command names too many files to send them singly.
     fn needs_packing(&self, files: &JobFiles) -> bool {
-        if self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices {
+        if self.layout.files().len() > UNPACKED_GROUP_MAX {
             return true;
         }
 

@@ -96,7 +96,12 @@ impl AliasFinder {
     }
 
     /// The matches on another device or on this one, each with the position of its key among the keys of all pages.
-    async fn keys_on(&self, driver: &DriverHandle, other: Option<DeviceId>, pages: &[KeyQuery]) -> Vec<(usize, TaskId)> {
+    async fn keys_on(
+        &self,
+        driver: &DriverHandle,
+        other: Option<DeviceId>,
+        pages: &[KeyQuery],
+    ) -> Vec<(usize, TaskId)> {
         let mut found = Vec::new();
         let mut keys_before = 0;
         for page in pages {

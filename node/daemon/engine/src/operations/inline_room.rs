@@ -3,7 +3,6 @@
 use super::ClusterOperations;
 use crate::handle::NodeApi;
 use rc_node_model::command::inline_files::InlineRoom;
-use rc_node_model::compat;
 use std::path::Path;
 
 /// No more files are inlined once this device's log of task records is this long.
@@ -19,16 +18,12 @@ fn bytes_in(dir: &Path) -> u64 {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// The room for files inside a new task. There is none, which is the default value, if a member cannot run such a task,
-    /// or if the log is long.
+    /// The room for files inside a new task. There is none, which is the default value, if the log is long.
     #[doc(hidden)]
     pub async fn inline_room(&self) -> InlineRoom {
         let Some(handle) = self.node().driver_handle() else { return InlineRoom::default() };
         let log_dir = handle.log_dir().to_owned();
-        let (peers, log_bytes) = tokio::join!(handle.peers(), tokio::task::spawn_blocking(move || bytes_in(&log_dir)));
-
-        let all_support_inlining = peers.is_ok_and(|peers| peers.iter().all(compat::takes_inline_files));
-        let is_log_short = log_bytes.is_ok_and(|bytes| bytes < LOG_BYTES_MAX);
-        if all_support_inlining && is_log_short { InlineRoom::WHOLE } else { InlineRoom::default() }
+        let log_bytes = tokio::task::spawn_blocking(move || bytes_in(&log_dir)).await;
+        if log_bytes.is_ok_and(|bytes| bytes < LOG_BYTES_MAX) { InlineRoom::WHOLE } else { InlineRoom::default() }
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct BrowserSession {
     hash: String,
     /// Program and system, as the browser names them.
     pub(crate) browser: String,
-    /// Also set with `templates_only`, so that an older version lets such a browser change nothing.
+    /// Also set with `templates_only`, which takes precedence.
     read_only: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     templates_only: bool,

@@ -35,7 +35,7 @@ async fn arrival<N: NodeApi>(
     let peer = match device {
         Some(device) if device == app.node().status().await?.id => None,
         Some(device) => {
-            let why = || format!("{} does not answer, or runs an older version", names.name(device));
+            let why = || format!("{} does not answer", names.name(device));
             let there = store.arrival_at(device, &hashes).await;
             Some((device, there.ok_or_else(|| ApiProblem::new(ErrorCode::Timeout, why()))?))
         }

@@ -56,7 +56,7 @@ impl ValueSource {
         script.contains(&format!("${{{}", self.prefix()))
     }
 
-    /// Whether its values were text of the script up to 0.2.0, and still are where they run nothing.
+    /// Whether its values are text of the script where they run nothing.
     const fn is_text(self) -> bool {
         matches!(self, Self::Words | Self::Results)
     }

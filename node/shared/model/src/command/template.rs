@@ -5,7 +5,7 @@ mod mentions;
 mod repeat;
 mod script;
 
-pub use rc_node_guess::shell::values::{assignment, quoted};
+pub use rc_node_guess::shell::values::quoted;
 
 use super::map_error::MapError;
 use super::replacement::{FileNamePart, ReplacementString, UnknownString};

@@ -149,16 +149,12 @@ impl InputNaming {
             // `mkdir a` would fail if the input were at `a/b`.
             _ if self.text().makes(top) => Some(InputPlaces::Name),
             // The command uses only the path, but one of its scripts uses the name.
-            (Some(_), None)
-                if !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
-            {
+            (Some(_), None) if !is_result && scripts.any(|text| mentions(&text, name).count() > 0) => {
                 Some(InputPlaces::Both)
             }
             (Some(_), None) => Some(InputPlaces::Path),
             // The name is that of a result and not of the input, as in `ffmpeg -i films/a.mp4 a.mp4`.
-            (Some(by_path), Some(by_name)) if by_path < by_name && is_result => {
-                Some(InputPlaces::Path)
-            }
+            (Some(by_path), Some(by_name)) if by_path < by_name && is_result => Some(InputPlaces::Path),
             (None, None) => None,
             // The command uses only the name, and could pick up a second copy at `a/b` by mistake.
             (None, Some(_))

@@ -35,9 +35,7 @@ impl LineCommand {
         for (word, usage) in args.argv.iter().zip(uses(&args.argv)) {
             let mut values = values_in(word, line, number);
             // `${#}` belongs to the shell.
-            values.retain(|(at, _)| {
-                &word[at.clone()] == PLACEHOLDER || !word[..at.start].ends_with('$')
-            });
+            values.retain(|(at, _)| &word[at.clone()] == PLACEHOLDER || !word[..at.start].ends_with('$'));
             has_placeholder |= !values.is_empty();
 
             let unquoted = if usage == WordUse::Script { unquoted_values(word, &values) } else { None };

@@ -28,7 +28,7 @@ enum UnavailableReason {
     /// The device's own word, and the type if `--allow` would help.
     NotOffered(String, Option<String>),
     NotConfigured,
-    OlderVersion,
+    NoReason,
     OnlySubmits,
     NotResponding,
     Blocked(String),
@@ -44,7 +44,7 @@ impl UnavailableReason {
                 with_allow(&if is_by_owner { format!("not allowed by {owner}") } else { why.clone() }, allow.as_ref())
             }
             Self::NotConfigured => "not configured there (see `rc-node help task-types`)".to_owned(),
-            Self::OlderVersion => "not offered, and its older version gives no reason".to_owned(),
+            Self::NoReason => "not offered, and the device gives no reason".to_owned(),
             Self::OnlySubmits => "may only submit tasks".to_owned(),
             Self::NotResponding => "not responding".to_owned(),
             Self::Blocked(why) => format!("accepts no new work: {why}"),
@@ -57,7 +57,7 @@ impl UnavailableReason {
             Self::NotKnownYet => "nothing is known of it yet".to_owned(),
             Self::NotOffered(why, allow) => with_allow(why, allow.as_ref()),
             Self::NotConfigured => "not declared there (handlers)".to_owned(),
-            Self::OlderVersion => "its version does not say why".to_owned(),
+            Self::NoReason => "its version does not say why".to_owned(),
             Self::OnlySubmits => "may only submit tasks".to_owned(),
             Self::NotResponding => "does not answer".to_owned(),
             Self::Blocked(why) => format!("takes no new work: {why}"),
@@ -97,7 +97,7 @@ pub(crate) async fn task(paths: &NodePaths, args: TaskArgs) -> Result<u8, CliErr
 
     let mut session = NodeSession::daemon(paths).await?;
     let peers = session.client.call(PEERS.call()).await?;
-    let fingerprints = session.call_if_known(FINGERPRINTS.call()).await?.unwrap_or_default();
+    let fingerprints = session.client.call(FINGERPRINTS.call()).await?;
     let mut rows = rows(&peers, &fingerprints);
     let modules: BTreeSet<String> =
         catalog::list::<ModuleKind>(&mut session).await?.into_iter().map(|entry| entry.name).collect();
@@ -147,7 +147,7 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
                 UnavailableReason::NotOffered(why.clone(), needs_flag.then(|| task_type.to_owned()))
             }
             None if known.is_none() => UnavailableReason::NotConfigured,
-            None => UnavailableReason::OlderVersion,
+            None => UnavailableReason::NoReason,
         };
         return Some(why);
     }

@@ -1,10 +1,10 @@
 //! `allow`: shows and changes what tasks may do on this device, in the running node and for its next start.
 
 use crate::args::OutputArgs;
-use crate::command::shared::local_node::last_run::LastRun;
 use crate::command::shared::local_node::permissions::{PermissionChange, checked_words, in_words};
 use crate::command::shared::local_node::stored_settings::StoredSettings;
 use crate::error::{CliError, ExitKind};
+use crate::last_run::LastRun;
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;

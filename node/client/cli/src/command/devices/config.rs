@@ -2,12 +2,12 @@
 
 use crate::client::ClientError;
 use crate::command::shared::local_node::boot_unit::drop_options;
-use crate::command::shared::local_node::last_run::LastRun;
 use crate::command::shared::local_node::node_control::{self, RestartTime};
 use crate::command::shared::local_node::stored_settings::{StoredSettings, change, invalid};
 use crate::command::shared::local_node::untried_changes::SettingChange;
 use crate::command::shared::local_node::unusable_settings;
 use crate::error::{CliError, ExitKind};
+use crate::last_run::LastRun;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -154,7 +154,7 @@ fn remember(paths: &NodePaths, change: SettingChange) {
     }
 }
 
-/// Gives the running node the saved value of a key that is about permissions. An older node cannot take it.
+/// Gives the running node the saved value of a key that is about permissions.
 async fn apply_permissions(
     paths: &NodePaths,
     path: &Path,
@@ -184,7 +184,7 @@ async fn apply_permissions(
 }
 
 /// Gives the running node the saved value of a limit of the policy. A restart could not do that for a resting device
-/// without ending its suspended commands. Returns `false` if the node is older, or the limit contradicts another one.
+/// without ending its suspended commands. Returns `false` if the limit contradicts another one.
 async fn apply_limit(paths: &NodePaths, path: &Path, key: &SettingKey, node: &mut NodeSession) -> bool {
     let Some(limit) = key.limit() else { return false };
     let Some(saved) = saved_settings(paths, path) else { return false };

@@ -3,14 +3,12 @@
 mod supply;
 
 use crate::args::InviteArgs;
-use crate::client::ClientError;
 use crate::command::shared::membership::invitation::describe;
 use crate::command::shared::membership::{members, qr};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, prose_for_stderr};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use rc_node_model::problem::ErrorCode;
 use rc_node_model::routes::{END_INVITATION, INVITATION, INVITE, InvitationReport, InviteRequest, OPEN_INVITATION};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
@@ -70,16 +68,11 @@ pub(crate) async fn invite(paths: &NodePaths, args: InviteArgs) -> Result<u8, Cl
     Ok(ExitKind::Ok.code())
 }
 
-/// Opens an invitation, or finds the one that is open. `None` if the node runs an older version, which only has tickets.
+/// Opens an invitation, or finds the one that is open. `None` if a script needs only the ticket.
 async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<InvitationReport>, CliError> {
     let is_plain = args.devices.is_none() && args.time.is_none() && args.role.is_none() && !args.phrase;
     let needs_new = args.words || args.serve.is_some() || !is_plain;
-    let before = match session.client.call(INVITATION.call()).await {
-        Err(ClientError::Problem(problem)) if !needs_new && *problem.code == *ErrorCode::NoRoute.word() => {
-            return Ok(None);
-        }
-        before => before?.filter(|before| before.joined < before.devices),
-    };
+    let before = session.client.call(INVITATION.call()).await?.filter(|before| before.joined < before.devices);
 
     if is_plain && before.is_some() {
         return Ok(before);

@@ -80,11 +80,7 @@ async fn ask(paths: &NodePaths) -> Result<DoctorInputs, CliError> {
     let grouped = TROUBLES.call().query(&TroublesQuery { topics: None, grouped: Some(true) });
     let (checkup, troubles) = tokio::join!(session.client.call(CHECKUP.call()), other.call(grouped));
     let checkup = checkup?;
-    let troubles = match troubles {
-        Ok(troubles) => Some(troubles),
-        // A node of an older version cannot group them, or does not have the route.
-        Err(_) => other.call(TROUBLES.call()).await.ok(),
-    };
+    let troubles = troubles.ok();
 
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
@@ -101,7 +97,7 @@ async fn views(paths: &NodePaths, session: &mut NodeSession) -> ViewSurvey {
         return ViewSurvey::default();
     }
 
-    let survey = local_view::survey(&mut session.client, &[], &[]).await.unwrap_or_default();
+    let survey = local_view::survey(&mut session.client, &[], &[]).await;
     let mut files = paths.data_dir.join(VIEWS_DIR).read_dir().into_iter().flatten().flatten();
     let is_of_interest = !survey.able.is_empty() || files.any(|file| file.path().extension() == Some("offer".as_ref()));
     if is_of_interest { survey } else { ViewSurvey::default() }

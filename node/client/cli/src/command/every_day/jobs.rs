@@ -8,9 +8,9 @@ use crate::output::{FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use rc_node_base::units::show_duration;
-use rc_node_model::api::{JobOverview, JobView};
+use rc_node_model::api::JobView;
 use rc_node_model::job::JobKind;
-use rc_node_model::routes::{BATCHES, JOB_OVERVIEW, JOBS, JobListQuery};
+use rc_node_model::routes::{BATCHES, JOB_OVERVIEW};
 use rc_scheduler::Status;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) async fn jobs(paths: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
         return job::list(&mut session, BATCHES, job::BATCHES_MAX, args.output.output).await;
     }
 
-    let mut overview = overview(&mut session).await?;
+    let mut overview = session.client.call(JOB_OVERVIEW.call()).await?;
     for waiting in waiting::rows(paths, &mut session.client).await {
         match overview.jobs.iter_mut().find(|row| row.id == waiting.id) {
             Some(row) => row.fetch_line = waiting.fetch_line,
@@ -50,22 +50,6 @@ pub(crate) async fn jobs(paths: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
         paths.user.notice("rc-node: older jobs are left out; see `rc-node jobs --all` and `rc-node ps`");
     }
     Ok(ExitKind::Ok.code())
-}
-
-async fn overview(session: &mut NodeSession) -> Result<JobOverview, CliError> {
-    if let Some(overview) = session.call_if_known(JOB_OVERVIEW.call()).await? {
-        return Ok(overview);
-    }
-
-    // A node before 0.6.0 has only the two lists.
-    let mut overview = JobOverview::default();
-    overview.jobs = session.client.call(JOBS.call()).await?;
-    let mut query = JobListQuery::default();
-    query.ended = true;
-    let ended = session.client.call(JOBS.call().query(&query)).await?;
-    overview.jobs.retain(|row| ended.iter().all(|other| other.id != row.id));
-    overview.jobs.extend(ended);
-    Ok(overview)
 }
 
 /// The counts of a job, with its suspended tasks apart from the running ones.

@@ -34,12 +34,7 @@ pub(crate) async fn open(paths: &NodePaths, args: OpenArgs) -> Result<u8, CliErr
         return Ok(ExitKind::Ok.code());
     }
 
-    let mut wanted = json!({ "phone": args.phone, "read_only": args.read_only });
-    // Older nodes refuse the field.
-    if args.templates_only {
-        wanted["templates_only"] = true.into();
-    }
-
+    let wanted = json!({ "phone": args.phone, "read_only": args.read_only, "templates_only": args.templates_only });
     let started = session.client.call(OPEN_PAGE.call().body(wanted.to_string().into_bytes())).await;
     let started = started.map_err(|error| match CliError::from(error) {
         closed if args.phone && closed.exit == ExitKind::NotAllowed => {

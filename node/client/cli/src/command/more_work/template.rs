@@ -19,9 +19,8 @@ use rc_node_model::catalog::{NewEntry, TemplateKind};
 use rc_node_model::flow::definition::TAKES_FILES;
 use rc_node_model::flow::{DocumentNode, SourcePosition};
 use rc_node_model::routes::RUN_TEMPLATE;
-use rc_node_model::task::request::quantities::with_numbers;
 use serde::Serialize;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -181,9 +180,6 @@ async fn add(
     flow::supply_programs(&mut flow, ProgramSupply::new(paths, ClientPolicy::STORED_WORK), with).await?;
 
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
-    // Older devices read the template, too.
-    let flow =
-        with_numbers(flow.get()).ok().flatten().and_then(|text| RawValue::from_string(text).ok()).unwrap_or(flow);
     let bytes = flow.get().len();
     if bytes > TEMPLATE_BYTES_MAX {
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));

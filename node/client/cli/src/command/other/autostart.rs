@@ -3,9 +3,9 @@
 
 use crate::args::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 use crate::command::shared::local_node::boot_unit::{installed, needs, remove, report_boot, restart, write_and_start};
-use crate::command::shared::local_node::last_run::LastRun;
 use crate::command::shared::local_node::node_control;
 use crate::error::{CliError, ExitKind};
+use crate::last_run::LastRun;
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::session::NodePaths;
 use rc_node_autostart::file::UnitFileState;
@@ -16,8 +16,7 @@ pub(crate) async fn service(paths: &NodePaths, args: AutostartArgs) -> Result<u8
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
     let runs_otherwise = |whose| {
         installed(&host, whose).is_err()
-            && LastRun::load(&paths.data_dir)
-                .is_some_and(|run| run.log != crate::command::shared::local_node::last_run::LogPlace::Manager)
+            && LastRun::load(&paths.data_dir).is_some_and(|run| run.log != crate::last_run::LogPlace::Manager)
     };
     match args.verb {
         AutostartVerb::Install(args) => install(paths, &host, *args).await,

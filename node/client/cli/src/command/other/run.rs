@@ -5,10 +5,10 @@ mod terminal;
 use crate::args::RunArgs;
 use crate::command::shared::local_node::boot_unit::{LOG_FILE, serving};
 use crate::command::shared::local_node::failed_start::StartFailure;
-use crate::command::shared::local_node::last_run::{LastRun, LogPlace};
 use crate::command::shared::local_node::node_control::{self, IN_BACKGROUND};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
+use crate::last_run::{LastRun, LogPlace};
 use crate::launcher::{LingeringNode, RunningNode, no_runtime};
 use crate::output::{FormatPrinter, OutputFormat, address as shown};
 use crate::session::{NodePaths, NodeSession};
@@ -184,7 +184,7 @@ async fn serve(
     record: &mut LastRun,
     terminal: &mut NodeTerminal,
 ) -> Result<(ControlFlow<ExitKind>, Option<LingeringNode>), StartFailure> {
-    if NodeSession::daemon(paths).await.is_ok() {
+    if matches!(NodeSession::of_any_release(paths).await, Ok(Some(_))) {
         return Err(StartFailure::DirectoryInUse(already_running(paths, &record.options)));
     }
 

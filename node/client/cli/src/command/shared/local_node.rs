@@ -4,7 +4,6 @@ pub(crate) mod boot_unit;
 pub(crate) mod failed_start;
 #[cfg(unix)]
 pub(crate) mod installation;
-pub(crate) mod last_run;
 pub(crate) mod node_control;
 pub(crate) mod permissions;
 pub(crate) mod renaming;

@@ -1,8 +1,8 @@
 //! Finds the settings that would stop the next start, and those that the last start has refused.
 
-use crate::command::shared::local_node::last_run::LastRun;
 use crate::command::shared::local_node::stored_settings::StoredSettings;
 use crate::command::shared::local_node::unusable_settings::{self, UnusableSetting};
+use crate::last_run::LastRun;
 use crate::session::NodePaths;
 use rc_node_doctor::DoctorFinding;
 use rc_node_model::api::ClusterView;

@@ -157,7 +157,7 @@ fn device_error(peers: &[PeerView], verb: &str, words: &[String]) -> Option<CliE
     is_device.then(|| CliError::usage(format!("{name} is a device, not a program"), on_device(verb, name, command)))
 }
 
-/// Whether no online device has this program. A node that is too old to tell knows of none.
+/// Whether no online device has this program.
 async fn is_missing(session: &mut NodeSession, peers: &[PeerView], program: &str) -> bool {
     // The node asks only the devices that run commands, and misses nothing if there is none.
     if !peers.iter().any(|peer| peer.task_types.iter().any(|known| known == CommandPayload::TASK_TYPE)) {
@@ -171,7 +171,7 @@ async fn is_missing(session: &mut NodeSession, peers: &[PeerView], program: &str
 }
 
 /// Whether a device knows this task type or has lost its worker, a module is registered under its name, or a task of the type
-/// has completed. Only the last shows a worker that has stopped under a node before 0.7.0.
+/// has completed.
 async fn is_offered(session: &mut NodeSession, peers: &[PeerView], task_type: &str) -> Result<bool, CliError> {
     let knows =
         |peer: &PeerView| peer.task_types.iter().any(|known| known == task_type) || peer.lacks.contains_key(task_type);

@@ -2,9 +2,9 @@
 
 pub(crate) mod installed;
 
-use super::last_run::{LastRun, LogPlace, is_setting};
 use crate::args::{InstallArgs, UnitScope};
 use crate::error::{CliError, ExitKind};
+use crate::last_run::{LastRun, LogPlace, is_setting};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 pub(crate) use installed::InstalledUnit;

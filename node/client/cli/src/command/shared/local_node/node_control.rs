@@ -1,16 +1,19 @@
 //! Starts, stops and restarts the node and prints its log: in a terminal, in the background, or as a service.
 
 use super::boot_unit::{self, LOG_FILE, denied};
-use super::last_run::{LastRun, LogPlace};
 use super::shutdown::{LOOK_EVERY, is_in_use, shut_down, wait_while};
 use crate::args::UnitScope;
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ClientError};
 use crate::error::{CliError, ExitKind};
+use crate::last_run::{LastRun, LogPlace};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_node_config::paths;
+use rc_node_model::endpoint::ApiCall;
+use rc_node_model::problem::ErrorCode;
 use rc_node_model::routes::{CLUSTER, JOBS, RESTART, RESTART_DRAIN, RESTART_IDLE};
+use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use std::io;
 use std::path::Path;
@@ -115,7 +118,7 @@ pub(crate) fn replace_process(paths: &NodePaths, own_run: &LastRun) -> CliError 
 fn execute_run(paths: &NodePaths, run: &LastRun) -> io::Result<Infallible> {
     let mut command = Command::new(rc_node_base::system::own_program::path()?);
     add_options(command.arg("run"), paths, run)?;
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(super::last_run::is_setting)) {
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(crate::last_run::is_setting)) {
         command.env_remove(name);
     }
     Err(std::os::unix::process::CommandExt::exec(command.envs(&run.variables)))
@@ -131,7 +134,7 @@ pub(crate) const IN_BACKGROUND: &str = "RC_IN_BACKGROUND";
 
 pub(crate) async fn stop(paths: &NodePaths) -> Result<u8, CliError> {
     let unit = boot_unit::serving(paths);
-    let was_running = NodeSession::if_running(paths).await?.is_some();
+    let was_running = NodeSession::of_any_release(paths).await?.is_some();
     // The other managers restart only a node that has failed.
     if unit.as_ref().is_some_and(|unit| unit.unit.manager == "OpenRC") {
         let refused = |why| {
@@ -164,8 +167,8 @@ pub(crate) enum RestartTime {
 pub(crate) async fn is_ready_to_restart(node: &mut NodeSession, time: RestartTime) -> Result<bool, CliError> {
     let work = match time {
         RestartTime::Now => return Ok(true),
-        RestartTime::AfterDrain => node.call_if_known(RESTART_DRAIN.call()).await?,
-        RestartTime::WhenIdle => node.call_if_known(RESTART_IDLE.call()).await?,
+        RestartTime::AfterDrain => call_if_routed(node, RESTART_DRAIN.call()).await?,
+        RestartTime::WhenIdle => call_if_routed(node, RESTART_IDLE.call()).await?,
     };
     if let Some(work) = work {
         let is_ready = work.running == 0 && (work.resting == 0 || time == RestartTime::AfterDrain);
@@ -182,6 +185,14 @@ pub(crate) async fn is_ready_to_restart(node: &mut NodeSession, time: RestartTim
     Ok(me.running == 0 || !jobs.iter().any(|job| job.devices.contains(&me.name)))
 }
 
+/// Calls a route; `None` if the node lacks it. `restart` replaces a node of any release.
+async fn call_if_routed<A: DeserializeOwned>(node: &mut NodeSession, call: ApiCall<A>) -> Result<Option<A>, CliError> {
+    match node.client.call(call).await {
+        Err(ClientError::Problem(problem)) if *problem.code == *ErrorCode::NoRoute.word() => Ok(None),
+        answer => Ok(Some(answer?)),
+    }
+}
+
 /// Leaves a `restart` behind, which waits until the node is idle.
 pub(crate) fn restart_later(paths: &NodePaths) -> Result<(), CliError> {
     spawn(paths, &["restart", "--when-idle"], &LastRun::default())
@@ -191,7 +202,7 @@ pub(crate) fn restart_later(paths: &NodePaths) -> Result<(), CliError> {
 
 /// Applies the present settings and program.
 pub(crate) async fn restart(paths: &NodePaths, time: RestartTime) -> Result<u8, CliError> {
-    let Some(mut node) = NodeSession::if_running(paths).await? else { return start(paths).await };
+    let Some(mut node) = NodeSession::of_any_release(paths).await? else { return start(paths).await };
     let mut notice = Some("waiting for the tasks that run here; with --now, they start again instead");
     let started_at = paths::started_at(&paths.data_dir);
     while !is_ready_to_restart(&mut node, time).await? {
@@ -246,7 +257,7 @@ fn report_restart(paths: &NodePaths) -> Result<u8, CliError> {
 /// Restarts the node in its process, and waits for it. `false` if it is the temporary node of another command, which goes on.
 pub(crate) async fn restart_in_place(paths: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
     let before = paths::started_at(&paths.data_dir);
-    if node.call_if_known(RESTART.call()).await?.is_none() {
+    if call_if_routed(&mut node, RESTART.call()).await?.is_none() {
         return Ok(false);
     }
     wait_for_restart(paths, || paths::started_at(&paths.data_dir) != before).await.map(|()| true)

@@ -71,10 +71,7 @@ impl PermissionChange {
     /// Returns the permissions that the node had before, if one runs.
     async fn apply_to_node(&self, paths: &NodePaths) -> Result<Option<DevicePermissions>, CliError> {
         let Some(mut node) = NodeSession::if_running(paths).await? else { return Ok(None) };
-        let Some(running) = node.call_if_known(PERMISSIONS.call()).await? else {
-            ProgressReporter::stderr().notice("the running node has an older version: restart it to apply changes");
-            return Ok(None);
-        };
+        let running = node.client.call(PERMISSIONS.call()).await?;
 
         // Naming a path again finds a disk that was mounted since.
         if [&self.added, &self.removed] != [&DevicePermissions::default(); 2] {

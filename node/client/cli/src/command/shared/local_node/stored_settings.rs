@@ -1,8 +1,8 @@
 //! The settings in the configuration file and in the service that starts the node.
 
 use super::boot_unit::{InstalledUnit, drop_options, serving};
-pub(crate) use super::last_run::invalid;
 use crate::error::{CliError, ExitKind};
+pub(crate) use crate::last_run::invalid;
 use crate::session::NodePaths;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::paths;
@@ -44,7 +44,7 @@ impl StoredSettings {
         let key = SettingKey::find(name).map_err(invalid)?;
         let value = key.to_toml(entries).map_err(invalid)?;
         change(paths, &self.path, &key, (!entries.is_empty()).then_some(&value))?;
-        super::last_run::LastRun::drop_overrides(paths, &key)?;
+        crate::last_run::LastRun::drop_overrides(paths, &key)?;
 
         if let Some(autostart) = &self.autostart {
             drop_options(autostart, |word| key.value_in(word).is_some())?;

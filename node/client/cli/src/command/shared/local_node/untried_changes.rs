@@ -2,9 +2,9 @@
 //! from starting, because the command may have ended long before.
 
 use super::failed_start::StartFailure;
-use super::last_run::{LastRun, invalid};
 use super::unusable_settings::{UnusableSetting, of_http_server};
 use crate::error::CliError;
+use crate::last_run::{LastRun, invalid};
 use crate::launcher::RunningNode;
 use crate::launcher::{EngineError, NodeLaunchError};
 use crate::session::NodePaths;

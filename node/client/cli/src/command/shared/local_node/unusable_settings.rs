@@ -1,7 +1,7 @@
 //! Finds the values in the configuration file that are well-formed, but that a node could not start with at the moment.
 
-use super::last_run::{LastRun, invalid};
 use crate::error::CliError;
+use crate::last_run::{LastRun, invalid};
 use crate::output::address as shown;
 use crate::session::NodePaths;
 use rc_node_base::text::strip_os_error_code;
@@ -40,10 +40,6 @@ pub(crate) fn find(
     let mut found = of_http_server(paths, &settings, &own_ports);
     found.extend(try_addresses(&listen, &own_ports).map(|why| UnusableSetting { key: "listen", why }));
 
-    if running.is_some() && !last.has_this_program() {
-        // A node of an older version has not recorded its HTTP port.
-        found.retain(|setting| setting.key != "http");
-    }
     found.retain(|setting| SettingKey::find(setting.key).is_ok_and(|key| last.override_of(&key).is_none()));
     Ok(found)
 }

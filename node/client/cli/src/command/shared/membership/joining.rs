@@ -33,7 +33,7 @@ pub(crate) const NOT_FOUND: &str = "found no device that gives this invitation";
 pub(crate) async fn enter(paths: &NodePaths, args: &JoinArgs, method: JoinMethod) -> Result<JoinOutcome, CliError> {
     let node = match (NodeSession::if_running(paths).await?, &method) {
         (Some(_), JoinMethod::Ticket(ticket)) if is_own(paths, ticket) => return Ok(JoinOutcome::Before),
-        (Some(node), _) => running::ready_to_join(node, args.force).await?,
+        (Some(node), _) => Some(running::ready_to_join(node, args.force).await?),
         (None, _) => None,
     };
     if node.is_none() && matches!(method, JoinMethod::Words(_)) {

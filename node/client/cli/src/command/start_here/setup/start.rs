@@ -3,9 +3,9 @@
 use super::say;
 use super::undo::SetupRecord;
 use crate::args::{InstallArgs, UnitScope};
-use crate::command::shared::local_node::last_run::LastRun;
 use crate::command::shared::local_node::{boot_unit, node_control};
 use crate::error::CliError;
+use crate::last_run::LastRun;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_scheduler::shell_word;

@@ -71,7 +71,7 @@ pub(super) async fn undo(
     let mut is_member = has_members(paths).await?;
     if let Some(mut node) = NodeSession::if_running(paths).await? {
         node.client.call(END_INVITATION.call()).await?;
-        is_member |= node.call_if_known(NEARBY.call()).await?.is_some_and(|nearby| nearby.expects_members);
+        is_member |= node.client.call(NEARBY.call()).await?.expects_members;
     }
     if is_member && !before.had_members && questions.confirm("Leave the cluster?", true)? {
         departure::leave(paths, LeaveArgs { force }).await?;

@@ -18,9 +18,9 @@ const MEET_TIME_MAX: Duration = Duration::from_secs(30);
 const OUTDATED_TIME_MAX: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Returns the node if it may join; `None` if its version cannot while it runs.
-pub(super) async fn ready_to_join(mut node: NodeSession, is_forced: bool) -> Result<Option<NodeSession>, CliError> {
-    let Some(nearby) = node.call_if_known(NEARBY.call()).await? else { return Ok(None) };
+/// Returns the node if it may join.
+pub(super) async fn ready_to_join(mut node: NodeSession, is_forced: bool) -> Result<NodeSession, CliError> {
+    let nearby = node.client.call(NEARBY.call()).await?;
     let status = node.client.call(CLUSTER.call()).await?;
     if !nearby.alone {
         return Err(super::refused(JoinError::AlreadyMember { members: status.members }));
@@ -40,7 +40,7 @@ pub(super) async fn ready_to_join(mut node: NodeSession, is_forced: bool) -> Res
 
     let why = costs.join("; ");
     if why.is_empty() || is_forced || StderrDialog.confirm(&format!("{why}\nJoin anyway?")) == Some(true) {
-        return Ok(Some(node));
+        return Ok(node);
     }
     Err(CliError::new(
         ExitKind::Failed,

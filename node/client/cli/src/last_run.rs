@@ -78,7 +78,7 @@ impl LastRun {
         }
     }
 
-    /// `None` before the first run of a version since 0.5.0.
+    /// `None` if no run is recorded.
     pub(crate) fn load(data_dir: &std::path::Path) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(data_dir.join(FILE)).ok()?).ok()
     }
