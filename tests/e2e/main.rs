@@ -19,6 +19,8 @@ mod secrets;
 mod serve;
 mod software;
 mod store;
+#[cfg(target_os = "linux")]
+mod stored_data;
 mod telemetry;
 mod trio;
 mod volumes;

@@ -3,7 +3,8 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-const NOBODY: u32 = 65_534;
+/// The user and group id of the account `nobody`.
+pub const NOBODY: u32 = 65_534;
 
 /// Whether the tests run as a root that cannot become another user, as in a container without capabilities.
 pub fn is_stuck_as_root() -> bool {

@@ -21,12 +21,24 @@ pub struct WebhookReceiver {
 impl WebhookReceiver {
     /// Listens on a free port.
     pub fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        Self::serve(TcpListener::bind("127.0.0.1:0").expect("a port"))
+    }
+
+    /// Answers on this socket, until somebody shuts it down.
+    pub fn serve(listener: TcpListener) -> Self {
         let address = listener.local_addr().expect("an address");
         let receiver = Self { address, status: Arc::new(200.into()), taken: Arc::default() };
         let server = receiver.clone();
-        // A node that is killed breaks its connection.
-        std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(server.answer(&stream))));
+        std::thread::spawn(move || {
+            for stream in listener.incoming() {
+                match stream {
+                    // A node that is killed breaks its connection.
+                    Ok(stream) => drop(server.answer(&stream)),
+                    Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,
+                    Err(_) => {}
+                }
+            }
+        });
         receiver
     }
 
