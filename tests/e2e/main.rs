@@ -23,4 +23,5 @@ mod store;
 mod stored_data;
 mod telemetry;
 mod trio;
+mod upgrade;
 mod volumes;
