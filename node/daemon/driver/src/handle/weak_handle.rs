@@ -6,11 +6,9 @@ use crate::handle::answer::{ReplySender, answer};
 use crate::handle::ended_tasks::ended_part;
 use crate::handle::request::DriverRequest;
 use crate::report;
-use crate::report::record_of;
 use crate::tasks::guests::is_open_to_guest;
 use async_trait::async_trait;
 use rc_node_base::boxed;
-use rc_node_model::capabilities::ENV_BLOB_CAPABILITY;
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_model::stats::row::EndedPart;
 use rc_node_model::task::privacy::is_private;
@@ -120,8 +118,5 @@ fn may_get_copy(view: SchedulerView<'_>, task: TaskId, device: DeviceId) -> bool
         return true;
     }
 
-    // A device before 0.6.0 shows its copy to any guest. Later versions are recognised by a capability that came with 0.6.0.
-    let hides_from_guests =
-        record_of(view, device).is_some_and(|record| record.capacity.permissions.contains(ENV_BLOB_CAPABILITY));
-    hides_from_guests && (view.members().may_serve(device) || guest_of(task, view) == Some(device))
+    view.members().may_serve(device) || guest_of(task, view) == Some(device)
 }
