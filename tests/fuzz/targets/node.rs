@@ -204,8 +204,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             vec![ticket.to_string().into_bytes(), b"rc1".to_vec(), words.expect("one").to_string().into_bytes()]
         },
         "blob_stream" => || {
-            let hold = [&[1, 2][..], &[7; 32], &300_000_u64.to_be_bytes(), &1_000_u32.to_be_bytes()].concat();
-            let head = [&[0xff; 4][..], &[0], &300_000_u64.to_be_bytes(), &[9; 64]].concat();
+            let head = [&[0xff; 4][..], &[8], &300_000_u64.to_be_bytes(), &[9; 64]].concat();
             let request = |kind, number: u64| [&[1, kind][..], &[0; 32], &number.to_be_bytes(), &[0; 4]].concat();
             let survey = [request(4, 1), vec![7; 48]].concat();
             let hold_all = [&request(5, 60)[..], b"\0rc-node list 1\n\0\0\0\x01", &[7; 40]].concat();
@@ -213,7 +212,14 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let offer = [&get[..], &[9, 10, 1, 1, 1, 0, 0, 0, 4], &[5; 16], &[0]].concat();
             let group =
                 [&get[..], &[9, 8], &3_u64.to_be_bytes(), &[0xff, 0xff, 0xff, 0xfe, 0, 0, 0, 3], b"abc"].concat();
-            vec![[&hold[..], &1_u32.to_be_bytes(), &head].concat(), hold, survey, hold_all, offer, group]
+            vec![
+                [&get[..42], &[0x40, 0, 0, 0, 0, 0, 0, 1], &head].concat(),
+                request(1, 0),
+                survey,
+                hold_all,
+                offer,
+                group,
+            ]
         },
         "device_order" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();

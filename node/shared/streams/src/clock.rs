@@ -1,7 +1,7 @@
 //! Tells other devices the time, and asks them for it, because this device's clock may be wrong.
 //!
 //! A request is one byte ([`StreamKind::Clock`]). The answer is the time in milliseconds since 1970, eight bytes, big-endian; 0 if
-//! the asked device does not know it either. Older versions close the stream.
+//! the asked device does not know it either.
 
 use crate::network::{PeerNetwork, PeerStream};
 use crate::side_protocol::{StreamKind, within};
@@ -109,7 +109,7 @@ mod tests {
     use async_trait::async_trait;
     use std::io;
 
-    /// An old device that closes the stream, one that does not know the time, and one that does.
+    /// A device that closes the stream, one that does not know the time, and one that does.
     struct Three;
 
     #[async_trait]

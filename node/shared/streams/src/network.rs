@@ -24,10 +24,6 @@ pub trait PeerNetwork: Send + Sync {
     fn linked(&self) -> Vec<DeviceId>;
     /// Opens a stream to a connected device.
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>>;
-    /// The version of a connected device, such as `0.2.0`, if it is known.
-    fn version(&self, _device: DeviceId) -> Option<String> {
-        None
-    }
 }
 
 #[async_trait]
@@ -39,10 +35,6 @@ impl PeerNetwork for NetworkClient {
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         let (peer, stream) = open(self, device).await?;
         Ok(Box::new(holding(stream.compat(), self.hold(&peer))))
-    }
-
-    fn version(&self, device: DeviceId) -> Option<String> {
-        Self::version(self, &linked_peer(self, device)?)
     }
 }
 
@@ -59,10 +51,6 @@ impl PeerNetwork for ResumingNetwork {
 
     async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         Ok(Box::new(open(&self.0, device).await?.1.compat()))
-    }
-
-    fn version(&self, device: DeviceId) -> Option<String> {
-        PeerNetwork::version(&self.0, device)
     }
 }
 

@@ -10,7 +10,6 @@ use crate::handle::answer::ReplySender;
 use crate::network::links::log_rejection;
 use crate::network::own_membership::accept_nothing;
 use rc_node_base::clock;
-use rc_node_model::capabilities::COMPRESSION_CAPABILITY;
 use rc_node_model::task_types::checkpoint::has_checkpoints;
 use rc_node_runner::executor::ExecutorEvent;
 use rc_node_store::storage;
@@ -174,7 +173,6 @@ impl Driver {
 
         let device = self.links.up(peer, address, &mut self.disk);
         self.attempts.blobs().peer_up(device);
-        self.note_compression(device);
         (self.on_link_up)(peer);
         if let Some(handshake) = self.links.client().take_slow_handshake() {
             self.core.note_slow_handshake(handshake);
@@ -204,19 +202,11 @@ impl Driver {
             && let Some(record) = self.core.view().device(device)
         {
             self.disk.put_cell(&format!("{DEVICE_CELL}{device}"), &wire::encode_record(record));
-            self.note_compression(device);
         }
     }
 
     fn lasting_capacity_of(&self, device: DeviceId) -> Option<Capacity> {
         self.core.view().device(device).map(|record| device_records::lasting(&record.capacity))
-    }
-
-    /// Tells the blob store whether a device supports compressed transfers.
-    fn note_compression(&self, device: DeviceId) {
-        let record = self.core.view().device(device);
-        let compresses = record.is_some_and(|record| record.capacity.permissions.contains(COMPRESSION_CAPABILITY));
-        self.attempts.blobs().set_compresses(device, compresses);
     }
 
     /// Handles new membership statements. The network has already closed the connections to the devices that are no

@@ -31,7 +31,7 @@ impl BlobRepository {
         sum
     }
 
-    /// The part of these blobs that a peer has; `None` if it does not answer, as older versions do.
+    /// The part of these blobs that a peer has; `None` if it does not answer.
     #[doc(hidden)]
     pub async fn arrival_at(&self, peer: DeviceId, blobs: &[BlobHash]) -> Option<BlobArrival> {
         let blobs = &blobs[..blobs.len().min(ARRIVAL_BLOBS_MAX)];

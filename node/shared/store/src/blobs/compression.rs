@@ -8,8 +8,8 @@ use super::repository::BlobRepository;
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_slice_iter_to_slice;
 use rc_node_base::locks::locked;
-use rc_scheduler::{BlobHash, DeviceId};
-use std::collections::{HashMap, HashSet};
+use rc_scheduler::BlobHash;
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
@@ -35,8 +35,6 @@ const ESTIMATES_MAX: usize = 256;
 /// The knowledge about compression on one device.
 #[derive(Debug, Default)]
 pub(super) struct WireCompression {
-    /// The peers whose version understands it.
-    peers: Mutex<HashSet<DeviceId>>,
     /// Bytes that deflate has lately saved in a second; 0 before the first group.
     saving_rate: AtomicU64,
     /// The compressed lengths of blobs, in percent.
@@ -45,9 +43,9 @@ pub(super) struct WireCompression {
 
 impl WireCompression {
     /// The rate to send with a request; `None` asks for plain bytes. `could_measure`: a plain group would tell the rate.
-    pub(super) fn rate_to_ask(&self, peer: DeviceId, measured: Option<u64>, could_measure: bool) -> Option<u64> {
+    pub(super) fn rate_to_ask(measured: Option<u64>, could_measure: bool) -> Option<u64> {
         let rate = measured.or((!could_measure).then_some(LINK_RATE_ASSUMED))?;
-        (rate < LINK_RATE_MAX && locked(&self.peers).contains(&peer)).then_some(rate)
+        (rate < LINK_RATE_MAX).then_some(rate)
     }
 
     /// The compressed form of a group, if it gets across a link of this rate sooner. Blocks.
@@ -103,20 +101,12 @@ fn sampled_percent(path: &Path, offset: u64) -> io::Result<u64> {
 }
 
 impl BlobRepository {
-    /// Notes whether the version of a peer sends and takes compressed groups.
-    #[doc(hidden)]
-    pub fn set_compresses(&self, peer: DeviceId, compresses: bool) {
-        let mut peers = locked(&self.inner().compression.peers);
-        _ = if compresses { peers.insert(peer) } else { peers.remove(&peer) };
-    }
-
-    /// Estimates the bytes that a local blob and its members take on a slow link; `None` unless they shrink on the
-    /// way to every peer.
+    /// Estimates the bytes that a local blob and its members take on a slow link; `None` unless they shrink, and
+    /// there is a peer to send them to.
     #[doc(hidden)]
     pub async fn compressed_bytes(&self, hash: BlobHash) -> Option<u64> {
         let compression = &self.inner().compression;
-        let linked = self.inner().network.linked();
-        if linked.is_empty() || !linked.iter().all(|peer| locked(&compression.peers).contains(peer)) {
+        if self.inner().network.linked().is_empty() {
             return None;
         }
 

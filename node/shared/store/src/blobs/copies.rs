@@ -1,8 +1,7 @@
 //! Replicates blobs: asks other devices to hold a copy, and counts a copy once that device has it on disk.
 //!
 //! `HoldAll` is followed by a list of blobs (see [`super::list`]). The peer answers `Busy` at once and whenever it has
-//! made progress, and another status when it has all of them with their members, or cannot store them. Older versions
-//! close the stream. They are asked to `Hold` the blobs one by one, but never a list, whose members they would drop.
+//! made progress, and another status when it has all of them with their members, or cannot store them.
 
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
@@ -278,17 +277,12 @@ impl BlobRepository {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
         let mut stream = self.inner().network.open(peer).await?;
-        let mut asked = send_hold_all(&mut stream, blobs, purpose).await;
-        if asked.is_err() && self.is_first_release(peer) == Some(false) {
-            // The stream has broken. The request of older versions would not carry the purpose.
+        if send_hold_all(&mut stream, blobs, purpose).await.is_err() {
+            // A stream also breaks when its link moves to a better path.
             stream = self.inner().network.open(peer).await?;
-            asked = send_hold_all(&mut stream, blobs, purpose).await;
-        } else if asked.is_err() && !blobs.iter().any(|blob| self.is_list(*blob)) {
-            *has_answered = true;
-            return self.ask_older_version(peer, blobs).await;
+            send_hold_all(&mut stream, blobs, purpose).await?;
         }
 
-        asked?;
         *has_answered = true;
         // This side decides when to give up, by closing the stream.
         loop {
@@ -300,23 +294,6 @@ impl BlobRepository {
                 status => return Ok(status),
             }
         }
-    }
-
-    /// Whether a peer has 0.1.0, which knows only `Get` and `Hold`; `None` if it has not told its version yet.
-    pub(super) fn is_first_release(&self, peer: DeviceId) -> Option<bool> {
-        self.inner().network.version(peer).map(|version| version.starts_with("0.1."))
-    }
-
-    async fn ask_older_version(&self, peer: DeviceId, blobs: &[BlobRef]) -> io::Result<BlobWireStatus> {
-        for blob in blobs {
-            let mut stream = self.inner().network.open(peer).await?;
-            wire::send_request(&mut stream, BlobWireRequest::Hold { blob: *blob, wait: Duration::MAX }).await?;
-            match wire::read_status(&mut stream).await? {
-                BlobWireStatus::Here => {}
-                status => return Ok(status),
-            }
-        }
-        Ok(BlobWireStatus::Here)
     }
 
     /// Stores blobs for a peer.

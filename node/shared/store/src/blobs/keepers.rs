@@ -34,7 +34,7 @@ pub struct BlobHandover {
 
 impl BlobRepository {
     /// Sorts devices by the bytes of these local blobs, with their members, that they lack. Equal devices keep their
-    /// order; those that do not answer, as older versions, come last.
+    /// order; those that do not answer come last.
     #[doc(hidden)]
     pub async fn nearest_first(&self, blobs: &[BlobRef], devices: Vec<DeviceId>) -> Vec<DeviceId> {
         if devices.len() < 2 || self.sum_bytes(blobs) <= SHORT_BYTES_MAX {
@@ -69,11 +69,6 @@ impl BlobRepository {
     /// Call it once the peer has stored the records of these tasks. Until then, it may drop a copy to make room.
     #[doc(hidden)]
     pub async fn confirm_copies(&self, blobs: &[BlobRef], peer: DeviceId, within: Duration) -> bool {
-        // Version 0.1.0 answers no survey, and would protect a second copy as a new one.
-        if self.is_first_release(peer) == Some(true) {
-            return true;
-        }
-
         let questions: Vec<_> = blobs.iter().map(|blob| (TaskId::default(), blob.hash)).collect();
         let answers = match self.survey(peer, &questions, ANSWER_TIME_MAX).await {
             Ok(answers) => answers,

@@ -3,7 +3,7 @@
 //! The next group is requested when fewer bytes are still to come than have arrived in the last quarter of a second. So
 //! the link stays full, and the heartbeats between two devices queue behind little more than a group.
 
-use super::compression::inflate;
+use super::compression::{WireCompression, inflate};
 use super::fetch::{ServableBlob, SharedFetch};
 use super::repository::BlobRepository;
 use super::route::{FetchRoute, SourceChoice};
@@ -150,9 +150,9 @@ impl BlobReceiver<'_> {
 
         let (mut stream, answer) = answer?;
         route.heard(peer);
-        let is_old = admission(&mut stream, answer, choice, route).await?;
+        admission(&mut stream, answer, choice, route).await?;
         if !left.has_changed().unwrap_or(true) {
-            route.admitted(blobs, choice, hash, is_old);
+            route.admitted(blobs, choice, hash);
         }
         let blob = BlobRef { hash, bytes: wire::read_bytes(&mut watched(&mut stream)).await? };
         let recent = (0.0, Instant::now());
@@ -169,7 +169,7 @@ impl BlobReceiver<'_> {
         };
         self.heard(peer);
         let servable = self.prepare(&mut source, slot).await?;
-        if servable.groups_done() > groups_done && servable.groups_done() < tree::groups(blob.bytes) && !is_old {
+        if servable.groups_done() > groups_done && servable.groups_done() < tree::groups(blob.bytes) {
             // The groups of an earlier run were found, so the peer may not be ahead.
             return Err(DeliveryFailure::Moved);
         }
@@ -361,7 +361,7 @@ async fn has_left(left: &mut watch::Receiver<Option<DeviceId>>, peer: DeviceId) 
 }
 
 fn rate_to_ask(blobs: &BlobRepository, peer: DeviceId, could_measure: bool) -> Option<u64> {
-    blobs.inner().compression.rate_to_ask(peer, blobs.inner().links.rate(peer), could_measure)
+    WireCompression::rate_to_ask(blobs.inner().links.rate(peer), could_measure)
 }
 
 /// Sends `Get`, and reads the start of the answer. With `asks_first`, it requests the first group, too.
@@ -373,7 +373,7 @@ pub(super) async fn request(
     asks_first: bool,
 ) -> io::Result<(Box<dyn PeerStream>, GetAnswer)> {
     let mut bytes = Vec::new();
-    wire::send_request(&mut bytes, BlobWireRequest::Get { hash, terms: Some(terms) }).await?;
+    wire::send_request(&mut bytes, BlobWireRequest::Get { hash, terms }).await?;
     if asks_first {
         wire::ask_group(&mut bytes, 0, rate_to_ask(blobs, peer, false)).await?;
     }
@@ -384,13 +384,13 @@ pub(super) async fn request(
     Ok((stream, answer))
 }
 
-/// Waits until a peer serves the blob. Returns whether it is an older version.
+/// Waits until a peer serves the blob.
 async fn admission(
     stream: &mut Box<dyn PeerStream>,
     mut answer: GetAnswer,
     choice: SourceChoice,
     route: &FetchRoute,
-) -> Result<bool, DeliveryFailure> {
+) -> Result<(), DeliveryFailure> {
     let began = Instant::now();
     while answer == GetAnswer::Pending && began.elapsed() < PENDING_TIME_MAX {
         route.heard(choice.peer);
@@ -399,7 +399,7 @@ async fn admission(
     }
 
     match answer {
-        GetAnswer::Serves { is_old } => Ok(is_old),
+        GetAnswer::Serves => Ok(()),
         GetAnswer::Absent => Err(DeliveryFailure::Absent),
         GetAnswer::Busy => Err(DeliveryFailure::Busy),
         GetAnswer::Pending => Err(io::Error::from(io::ErrorKind::TimedOut).into()),

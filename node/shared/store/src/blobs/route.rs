@@ -68,7 +68,7 @@ impl SourceChoice {
 struct RouteState {
     /// The peer that is asked first.
     source: Option<SourceChoice>,
-    /// The latest stream; `None` if its peer is an older version, which takes a move for a failed copy.
+    /// The latest stream.
     receiving: Option<(SourceChoice, BlobHash)>,
     /// The open requests, each with the time from which its peer counts as silent.
     asked: Vec<(DeviceId, BlobHash, Instant)>,
@@ -119,12 +119,12 @@ impl FetchRoute {
     }
 
     /// Notes that a peer serves a blob. It is asked first from now on, unless it only fills a gap of a faster one.
-    pub(super) fn admitted(&self, blobs: &BlobRepository, choice: SourceChoice, hash: BlobHash, is_old: bool) {
+    pub(super) fn admitted(&self, blobs: &BlobRepository, choice: SourceChoice, hash: BlobHash) {
         let mut state = locked(&self.state);
         if state.source.is_none_or(|source| !blobs.inner().links.is_faster(source.peer, choice.peer)) {
             state.source = Some(choice);
         }
-        state.receiving = (!is_old).then_some((choice, hash));
+        state.receiving = Some((choice, hash));
     }
 
     /// Stops asking a peer first.

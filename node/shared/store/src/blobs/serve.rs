@@ -4,12 +4,10 @@
 use super::fetch::ServableBlob;
 use super::fetchers::AdmittedStream;
 use super::repository::BlobRepository;
-use super::search::{DROPOUT_MAX, FetchError};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{
-    self, BlobWireRequest, BlobWireStatus, ChainKey, CopyPurpose, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms,
-    GroupHead, SourceOffer,
+    self, BlobWireRequest, BlobWireStatus, ChainKey, GetAnswer, GetManner, GetTerms, GroupHead, SourceOffer,
 };
 use rc_node_base::locks::locked;
 use rc_node_streams::network::PeerStream;
@@ -18,7 +16,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -57,6 +55,14 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
             Ok(false) => send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await,
             Err(_) => send(blobs, peer, stream, &GetAnswer::Busy.encode(), &[]).await,
         },
+        BlobWireRequest::Has { hash } => {
+            let status = match blobs.may_fetch(peer, hash).await {
+                Ok(true) if blobs.here(&hash).is_some() => BlobWireStatus::Here,
+                Ok(_) => BlobWireStatus::Absent,
+                Err(_) => BlobWireStatus::Busy,
+            };
+            wire::send_status(stream, status).await
+        }
         BlobWireRequest::Survey { count } => in_time(ASK_TIME_MAX, blobs.answer_survey(stream, count)).await,
         BlobWireRequest::HoldAll { bytes, purpose } => {
             let wanted = in_time(ASK_TIME_MAX, super::copies::read_blobs(stream, bytes)).await?;
@@ -66,57 +72,25 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
             blobs.inner().store.taken(&hash);
             wire::send_status(stream, BlobWireStatus::Here).await
         }
-        BlobWireRequest::Hold { blob, wait } => {
-            // A node of 0.1.0 also asks a device that has just stored the task's record, and so still lacks the blob.
-            let has_record = blobs.inner().store.lacks_input_from(peer, &blob.hash);
-            let purpose = if has_record { CopyPurpose::AfterRecords } else { CopyPurpose::SecondDisk };
-            let held = timeout(wait, async {
-                // The semaphore is never closed.
-                let _turn = blobs.inner().holding.acquire().await;
-                blobs.fetch(blob.hash, Some(blob.bytes), Some(peer), DROPOUT_MAX).await
-            });
-
-            let held = tokio::select! {
-                held = held => held,
-                // The peer sends nothing more, so this is the end of the stream: it no longer wants the copy.
-                _ = stream.read_u8() => return Ok(()),
-            };
-
-            let status = match held {
-                Ok(Ok(_)) => blobs.keep_copies(&[blob], purpose).await,
-                Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
-                Ok(Err(FetchError { error, .. })) => {
-                    tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");
-                    BlobWireStatus::Absent
-                }
-                Err(_) => BlobWireStatus::Absent,
-            };
-            wire::send_status(stream, status).await
-        }
     }
 }
 
-/// Answers `Get`. `terms` is `None` if an older version asks, which is served whatever others get.
+/// Answers `Get`.
 async fn send_blob(
     blobs: &BlobRepository,
     peer: DeviceId,
     stream: &mut Box<dyn PeerStream>,
     hash: BlobHash,
-    terms: Option<GetTerms>,
+    terms: GetTerms,
 ) -> io::Result<()> {
     let inner = blobs.inner();
-    let found = match terms {
-        Some(terms) => {
-            // A peer that is referred to another source is fetching all the same.
-            locked(&inner.served).insert(peer, Instant::now());
-            await_lead(blobs, peer, stream, hash, terms).await?
-        }
-        None => blobs.here(&hash).map(|blob| (blob, None)),
-    };
+    // A peer that is referred to another source is fetching all the same.
+    locked(&inner.served).insert(peer, Instant::now());
+    let found = await_lead(blobs, peer, stream, hash, terms).await?;
 
     let Some((blob, growing)) = found else { return send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await };
-    let (key, passed) = terms.map_or((ChainKey::of(&hash), FETCHER_NUMBER_MAX), |terms| (terms.key, terms.passed));
-    let admitted = if terms.is_some_and(|terms| terms.manner == GetManner::Inquiry) {
+    let GetTerms { key, passed, manner, .. } = terms;
+    let admitted = if manner == GetManner::Inquiry {
         Err(inner.fetchers.offer(key, peer))
     } else if key == ChainKey::of(&hash) && tree::groups(blob.bytes) == 1 {
         // A referral would take longer than the blob.
@@ -152,7 +126,7 @@ async fn send_blob(
         return send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await;
     };
 
-    send(blobs, peer, stream, &wire::head(terms.is_none(), blob.bytes), &list).await?;
+    send(blobs, peer, stream, &wire::head(blob.bytes), &list).await?;
     drop(list);
     send_groups(blobs, peer, stream, &servable, admitted).await
 }

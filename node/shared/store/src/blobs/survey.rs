@@ -1,7 +1,6 @@
 //! Asks other devices whether they keep blobs for tasks, and answers such questions.
 //!
-//! A survey is a number of questions, each a task id and a hash. The answer has one byte for each. Older versions close
-//! the stream.
+//! A survey is a number of questions, each a task id and a hash. The answer has one byte for each.
 
 use super::repository::BlobRepository;
 use super::wire::{self, BlobWireRequest};

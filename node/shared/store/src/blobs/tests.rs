@@ -94,8 +94,11 @@ fn device(n: u8) -> DeviceId {
     DeviceId([n; 16])
 }
 
+/// Bytes that do not compress, so that a transfer has their length.
 fn data(bytes: usize, seed: usize) -> Vec<u8> {
-    (0..bytes).map(|n| (n * 31 + n / 251 + seed) as u8).collect()
+    let mut data = vec![0; bytes];
+    blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut data);
+    data
 }
 
 fn open(lan: &Lan, n: u8, dir: &Path, bytes_max: u64) -> BlobRepository {

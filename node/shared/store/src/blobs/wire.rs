@@ -1,14 +1,12 @@
 //! The protocol between two blob stores. Each stream carries one request; the side that asks opens and closes it.
 //!
-//! A request has a version, a kind, a hash (32 bytes), the length of the blob (u64, 0 = unknown) and the longest wait
-//! (u32, ms). Numbers are big-endian. The answer to `Get` is a status, the blob's length (u64) and the list of its
-//! groups. Then the asking side sends group numbers (u32), as many ahead as it likes, and receives each group as its
-//! length (u32) and its bytes, in that order. `Hold` asks the peer to fetch the blob, first from the asking side; the
-//! answer is a status, sent once the blob is on the peer's disk or cannot be stored.
+//! A request has a version, a kind, a hash (32 bytes) and two numbers (u64 and u32), whose meaning depends on the kind.
+//! Numbers are big-endian. `Get` has its [`terms`] there. Its answer is a status, the blob's length (u64) and the list
+//! of its groups. Then the asking side sends group numbers (u32), as many ahead as it likes, and receives each group as
+//! its length (u32) and its bytes, in that order.
 //!
-//! [`terms`] adds to `Get` what older versions ignore. A peer that knows [compression](super::compression) may get a
-//! group number with the highest bit set, and the rate of the link in the next seven. It may then deflate the group,
-//! which the shorter length shows.
+//! A group number may have the highest bit set, and the rate of the link in the next seven. The peer may then
+//! [deflate](super::compression) the group, which the shorter length shows.
 
 mod terms;
 
@@ -18,18 +16,16 @@ use super::tree;
 use rc_node_streams::side_protocol::StreamKind;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use std::io;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const VERSION: u8 = StreamKind::Blobs.byte();
 const GET: u8 = 1;
-const HOLD: u8 = 2;
 const SURVEY: u8 = 4;
 const HOLD_ALL: u8 = 5;
 const TAKEN: u8 = 7;
 /// Sent instead of a group's length when the group can no longer be read.
 const GONE: u32 = u32::MAX;
-/// Sent before it while the peer waits for the group itself; only after a request with terms.
+/// Sent before it while the peer waits for the group itself.
 const PENDING: u32 = u32::MAX - 1;
 /// The bits of a group number that has a rate beside it, and the mark of such a number.
 const GROUP_BITS: u32 = 24;
@@ -44,15 +40,13 @@ pub(super) enum BlobWireRequest {
     Get {
         /// The blob.
         hash: BlobHash,
-        /// `None` in the request of an older version.
-        terms: Option<GetTerms>,
+        /// How the asking side wants to be served.
+        terms: GetTerms,
     },
-    /// Store a copy of the blob.
-    Hold {
+    /// Say whether the blob is here. It travels as a `Get` without terms, and the answer is a status.
+    Has {
         /// The blob.
-        blob: BlobRef,
-        /// Give up after this time.
-        wait: Duration,
+        hash: BlobHash,
     },
     /// Say whether these tasks' blobs are kept here; see [`super::survey`].
     Survey {
@@ -63,7 +57,7 @@ pub(super) enum BlobWireRequest {
     HoldAll {
         /// The length of the list of them that follows.
         bytes: u64,
-        /// Older versions take a purpose that they do not know for [`CopyPurpose::SecondDisk`].
+        /// Why the peer is to hold them.
         purpose: CopyPurpose,
     },
     /// A reader is done with an awaited result. The answer is a status.
@@ -73,7 +67,7 @@ pub(super) enum BlobWireRequest {
     },
 }
 
-/// Why a peer is to hold blobs. Its number is sent in place of the wait, and its task at the start of the hash.
+/// Why a peer is to hold blobs. It is sent as the request's second number, and its task at the start of the hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CopyPurpose {
     /// The peer's disk counts for a promise.
@@ -128,9 +122,9 @@ fn invalid(what: &str) -> io::Error {
 }
 
 pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: BlobWireRequest) -> io::Result<()> {
-    let (kind, hash, bytes, wait) = match request {
+    let (kind, hash, bytes, bits) = match request {
         BlobWireRequest::Get { hash, terms } => {
-            let (key, bits) = terms.map_or((0, 0), GetTerms::encode);
+            let (key, bits) = terms.encode();
             (GET, hash, key, bits)
         }
         BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
@@ -139,15 +133,13 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
             (HOLD_ALL, task, bytes, number)
         }
         BlobWireRequest::Taken { hash } => (TAKEN, hash, 0, 0),
-        BlobWireRequest::Hold { blob, wait } => {
-            (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
-        }
+        BlobWireRequest::Has { hash } => (GET, hash, 0, 0),
     };
 
     let mut frame = vec![VERSION, kind];
     frame.extend_from_slice(&hash.0);
     frame.extend_from_slice(&bytes.to_be_bytes());
-    frame.extend_from_slice(&wait.to_be_bytes());
+    frame.extend_from_slice(&bits.to_be_bytes());
     stream.write_all(&frame).await?;
     stream.flush().await
 }
@@ -162,12 +154,13 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     stream.read_exact(&mut hash.0).await?;
     let bytes = stream.read_u64().await?;
     let bits = stream.read_u32().await?;
-    let wait = Duration::from_millis(bits.into());
 
     match kind {
-        GET => Ok(BlobWireRequest::Get { hash, terms: GetTerms::decode(bytes, bits) }),
+        GET => Ok(match GetTerms::decode(bytes, bits) {
+            Some(terms) => BlobWireRequest::Get { hash, terms },
+            None => BlobWireRequest::Has { hash },
+        }),
         TAKEN => Ok(BlobWireRequest::Taken { hash }),
-        HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
         HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes, purpose: CopyPurpose::decode(bits, hash) }),
         _ => Err(invalid("unknown kind of request")),
@@ -190,8 +183,8 @@ pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Res
 }
 
 /// The start of the answer to `Get` for a blob of this length that is here. Its list follows.
-pub(super) fn head(is_old: bool, bytes: u64) -> Vec<u8> {
-    [&GetAnswer::Serves { is_old }.encode()[..], &bytes.to_be_bytes()].concat()
+pub(super) fn head(bytes: u64) -> Vec<u8> {
+    [&GetAnswer::Serves.encode()[..], &bytes.to_be_bytes()].concat()
 }
 
 /// Reads the blob's length as the peer reports it.
@@ -269,7 +262,6 @@ pub(super) async fn read_group_head<R: AsyncRead + Unpin>(stream: &mut R, bytes:
 /// `bytes_max` limits a blob as its store would.
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -> io::Result<()> {
     match read_request(stream).await? {
-        BlobWireRequest::Hold { blob, .. } => _ = tree::HashTree::read(blob, &[]),
         BlobWireRequest::Survey { count } => _ = super::survey::read_questions(stream, count).await?,
         BlobWireRequest::HoldAll { bytes, .. } => _ = super::copies::read_blobs(stream, bytes).await?,
         _ => {}
@@ -283,9 +275,9 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -
 
     loop {
         match GetAnswer::read(stream).await? {
-            GetAnswer::Serves { .. } => break,
+            GetAnswer::Serves => break,
             GetAnswer::Pending => {}
-            // The answer to `Hold`.
+            // The answer to `HoldAll`.
             _ => return read_status(stream).await.map(drop),
         }
     }

@@ -57,7 +57,7 @@ enum ReaderQuestion {
 #[serde(default)]
 struct ReaderAnswer {
     ties: BTreeSet<BlobTie>,
-    /// The ties that 0.5.0 does not know. In `ties`, they would make it ignore the answer and give the blob away.
+    /// The ties that open the blob to guests.
     openings: BTreeSet<BlobTie>,
     proof: Option<BlobHash>,
 }
@@ -234,7 +234,7 @@ impl BlobRepository {
         Ok(ties)
     }
 
-    /// The answer is empty from a device that is offline or older than 0.5.0.
+    /// The answer is empty from a device that is offline.
     async fn ask_reader(&self, peer: DeviceId, question: &ReaderQuestion) -> io::Result<ReaderAnswer> {
         match PROTOCOL.ask(&*self.inner().network, peer, question).await {
             Err(ExchangeError::Broken(error)) if error.kind() == io::ErrorKind::TimedOut => Err(error),
@@ -242,11 +242,11 @@ impl BlobRepository {
         }
     }
 
-    /// Whether a peer offers a blob. Unlike a proof, this works with all versions.
+    /// Whether a peer offers a blob.
     async fn is_on_device(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
         let ask = async {
             let mut stream = self.inner().network.open(peer).await?;
-            wire::send_request(&mut stream, BlobWireRequest::Get { hash, terms: None }).await?;
+            wire::send_request(&mut stream, BlobWireRequest::Has { hash }).await?;
             wire::read_status(&mut stream).await
         };
         match in_time(ANSWER_TIME_MAX, ask).await? {

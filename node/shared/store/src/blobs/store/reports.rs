@@ -161,14 +161,6 @@ impl BlobStore {
         self.index().refs.tasks.get(&task).is_some_and(|blobs| blobs.is_of_batch)
     }
 
-    /// Whether the blob is missing here, and is a named input of an open task that `acceptor` has accepted.
-    pub(in crate::blobs) fn lacks_input_from(&self, acceptor: DeviceId, hash: &BlobHash) -> bool {
-        let index = self.index();
-        let mut readers = index.refs.blobs.get(hash).into_iter().flat_map(|it| it.of_kind(ClaimKind::OpenNamedInput));
-        let is_of_acceptor = |task| index.refs.tasks.get(&task).is_some_and(|blobs| blobs.acceptor == Some(acceptor));
-        !index.is_whole(hash) && readers.any(is_of_acceptor)
-    }
-
     pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
         let is_wanted = |(blob, kind): &(BlobRef, ClaimKind)| {
             blob.hash == *hash && matches!(kind, ClaimKind::OpenNamedInput | ClaimKind::Result)

@@ -1,5 +1,5 @@
 //! Finds an earlier version of a blob that is about to be fetched, so that only the changed groups travel. Their lists show
-//! which groups two blobs have in common. Peers of all versions serve any choice of groups.
+//! which groups two blobs have in common. A peer serves any choice of groups.
 
 use super::{BlobStore, OpenBlob};
 use crate::blobs::tree::{self, ENTRY_BYTES};

@@ -7,11 +7,10 @@ use async_trait::async_trait;
 use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Cursor};
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep};
 
 const LARGE: usize = MIB + 1;
@@ -22,8 +21,8 @@ const WITHIN: Duration = Duration::from_secs(60);
 struct NetworkState {
     stores: BTreeMap<DeviceId, BlobRepository>,
     offline: BTreeSet<DeviceId>,
-    /// These know only the first two kinds of requests.
-    older: BTreeSet<DeviceId>,
+    /// These close each stream without an answer.
+    closing: BTreeSet<DeviceId>,
     /// These take streams and answer nothing.
     frozen: BTreeSet<DeviceId>,
     /// So many of the next streams break.
@@ -64,8 +63,11 @@ impl PeerNetwork for PipePort {
         }
         let mut state = self.1.state();
         state.streams += 1;
-        let (me, blobs, is_older) = (self.0, state.stores[&peer].clone(), state.older.contains(&peer));
-        let (client, mut server) = tokio::io::duplex(64 << 10);
+        let (me, blobs) = (self.0, state.stores[&peer].clone());
+        let (client, server) = tokio::io::duplex(64 << 10);
+        if state.closing.contains(&peer) {
+            return Ok(Box::new(client));
+        }
         if state.breaking > 0 {
             state.breaking -= 1;
             return Ok(Box::new(client));
@@ -76,17 +78,9 @@ impl PeerNetwork for PipePort {
             if is_frozen {
                 std::future::pending::<()>().await;
             }
-            let mut head = [0; 46];
-            if server.read_exact(&mut head).await.is_ok() && !(is_older && head[1] > 2) {
-                let (reader, writer) = tokio::io::split(server);
-                blobs.serve_stream(me, Box::new(tokio::io::join(Cursor::new(head).chain(reader), writer)));
-            }
+            blobs.serve_stream(me, Box::new(server));
         });
         Ok(Box::new(client))
-    }
-
-    fn version(&self, peer: DeviceId) -> Option<String> {
-        Some(if self.1.state().older.contains(&peer) { "0.1.0" } else { "0.7.0" }.to_owned())
     }
 }
 
@@ -259,43 +253,12 @@ async fn no_device_fetches_while_the_second_copy_is_under_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_second_of_two_devices_fetches_and_so_does_one_among_older_versions() {
-    for (count, older) in [(2, vec![]), (3, vec![0, 1])] {
-        let cluster = TestCluster::new(&vec![ROOMY; count]);
-        cluster.network.state().older = older.into_iter().map(device).collect();
-        let blob = cluster.put(&Vec::from_iter(0..count - 1), LARGE, 0).await;
-        cluster.record(0, &[blob], &Vec::from_iter(0..count as u8));
-        seconds(5).await;
-        assert_eq!(cluster.having(blob).len(), count);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_copy_that_an_older_version_asks_for_after_the_record_gives_way_when_its_task_has_ended() {
+async fn the_second_of_two_devices_fetches() {
     let cluster = TestCluster::new(&[ROOMY; 2]);
-    // The first device then asks as 0.1.0 does.
-    cluster.network.state().older.insert(device(1));
-    let after_record = cluster.put(&[0], LARGE, 0).await;
-    let before_record = cluster.put(&[0], LARGE, 1).await;
-    let shared_with_next_task = cluster.put(&[0, 1], LARGE, 2).await;
-    let shared_with_other_acceptor = cluster.put(&[0], LARGE, 3).await;
-
-    let second = &cluster.stores[1];
-    let tasks = [(0, vec![after_record, shared_with_next_task]), (2, vec![shared_with_other_acceptor])];
-    let give_records = |stage, kind| {
-        for (acceptor, inputs) in &tasks {
-            let blobs = TaskBlobs { acceptor: Some(device(*acceptor)), ..TaskBlobs::claiming(stage, kind, inputs) };
-            second.refer(TaskId([*acceptor; 16]), blobs);
-        }
-    };
-    give_records(TaskStage::Open, ClaimKind::OpenNamedInput);
-
-    let copies = [after_record, shared_with_other_acceptor, before_record, shared_with_next_task];
-    assert_eq!(cluster.stores[0].replicate_to(&copies, &[device(1)], WITHIN).await, [device(1)].into());
-
-    give_records(TaskStage::Ended, ClaimKind::EndedNamedInput);
-    second.prune().await;
-    assert_eq!(copies.map(|blob| second.is_whole(&blob.hash)), [false, true, true, true]);
+    let blob = cluster.put(&[0], LARGE, 0).await;
+    cluster.record(0, &[blob], &[0, 1]);
+    seconds(5).await;
+    assert_eq!(cluster.having(blob), [0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -373,27 +336,18 @@ async fn the_copy_of_a_result_waits_for_its_own_outcome_whatever_other_tasks_do(
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_older_version_is_not_asked_again_for_each_blob_that_it_has_taken() {
-    let cluster = TestCluster::new(&[ROOMY; 2]);
-    cluster.network.state().older.insert(device(1));
-    let blob = cluster.put(&[0, 1], LARGE, 0).await;
-    cluster.record(0, &[blob], &[0, 1]);
-
-    assert!(cluster.stores[0].confirm_copies(&[blob], device(1), WITHIN).await);
-    assert_eq!(cluster.network.state().streams, 0);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_copy_of_a_list_is_whole_and_after_an_edit_only_new_members_move() {
     let cluster = TestCluster::new(&[ROOMY, ROOMY, MIB as u64, ROOMY, ROOMY]);
-    cluster.network.state().older.insert(device(1));
+    cluster.network.state().closing.insert(device(1));
     let (first, others) = (&cluster.stores[0], [1, 2, 3, 4].map(device));
     let list = cluster.put_list(0..20).await;
     assert_eq!(first.copying(&[list]).time, copy_time(list.bytes + 2_000_000));
-    assert_eq!(first.replicate(&[list], 1, &others, WITHIN).await, [device(3)].into(), "not the old or the small one");
+    assert_eq!(
+        first.replicate(&[list], 1, &others, WITHIN).await,
+        [device(3)].into(),
+        "not the silent or the small one"
+    );
     assert_eq!(cluster.having(list), [0, 3]);
-    let plain = cluster.put(&[0], LARGE, 99).await;
-    assert_eq!(first.replicate(&[plain], 1, &others, WITHIN).await, [device(1)].into());
 
     let (edited, before) = (cluster.put_list(1..21).await, cluster.moved());
     let nearest = first.nearest_first(&[edited], others.into()).await;

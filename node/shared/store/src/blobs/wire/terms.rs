@@ -1,9 +1,8 @@
 //! The part of `Get` with which fetchers form chains: the fetcher's terms, and the answers to them.
 //!
-//! The terms stand in the request's length and wait, which older versions send as 0 and ignore. The length is the key of
-//! the chain. The wait is the manner (2 bits), `passed` (6 bits) and `groups_done` (24 bits). Only a request with terms
-//! gets one of the answers from 8 on. An offer is its load, its `newest` and the number of its fetchers, a byte each,
-//! its `groups_done` (u32), and the ids of the fetchers.
+//! The terms are the two numbers of the request. The first is the key of the chain. The second is the manner (2 bits),
+//! `passed` (6 bits) and `groups_done` (24 bits). An offer is its load, its `newest` and the number of its fetchers, a
+//! byte each, its `groups_done` (u32), and the ids of the fetchers.
 
 use super::invalid;
 use rc_scheduler::{BlobHash, DeviceId};
@@ -58,7 +57,7 @@ impl GetTerms {
         (self.key.0, (self.manner as u32) << 30 | u32::from(self.passed.min(FETCHER_NUMBER_MAX)) << 24 | groups)
     }
 
-    /// Returns `None` for the request of an older version.
+    /// Returns `None` for a request without terms.
     pub(super) fn decode(key: u64, bits: u32) -> Option<Self> {
         let manners = [GetManner::Plain, GetManner::Referred, GetManner::Inquiry];
         let manner = manners.into_iter().find(|manner| *manner as u32 == bits >> 30)?;
@@ -84,10 +83,7 @@ pub(in crate::blobs) struct SourceOffer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::blobs) enum GetAnswer {
     /// The blob's length and list follow.
-    Serves {
-        /// The request or the peer knows no terms.
-        is_old: bool,
-    },
+    Serves,
     /// The peer has no group that the asking side lacks.
     Absent,
     /// Too many requests at once.
@@ -100,10 +96,9 @@ pub(in crate::blobs) enum GetAnswer {
 impl GetAnswer {
     pub(in crate::blobs) fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Serves { is_old: true } => vec![0],
             Self::Absent => vec![1],
             Self::Busy => vec![2],
-            Self::Serves { is_old: false } => vec![SERVES],
+            Self::Serves => vec![SERVES],
             Self::Pending => vec![PENDING],
             Self::Offer(SourceOffer { load, newest, groups_done, fetchers }) => {
                 // The cast is safe: an offer names few fetchers.
@@ -118,10 +113,9 @@ impl GetAnswer {
 
     pub(in crate::blobs) async fn read<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Self> {
         match stream.read_u8().await? {
-            0 => Ok(Self::Serves { is_old: true }),
             1 | 3 => Ok(Self::Absent),
             2 => Ok(Self::Busy),
-            SERVES => Ok(Self::Serves { is_old: false }),
+            SERVES => Ok(Self::Serves),
             PENDING => Ok(Self::Pending),
             OFFER => {
                 let mut head = [0; 3];
