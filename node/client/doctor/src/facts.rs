@@ -14,7 +14,7 @@ pub struct DoctorInputs {
     pub peers: Vec<PeerView>,
     pub checkup: CheckupView,
     pub software: SoftwareList,
-    /// `None` if the node's version lists none.
+    /// `None` if the request for them has failed.
     pub troubles: Option<Vec<TroubleView>>,
     /// The devices by whether they can use `--with local`; empty if that is of no interest here.
     pub views: ViewSurvey,

@@ -98,7 +98,7 @@ fn a_blocked_port_is_found_from_outside() {
     leads_to("firewall", false, &["pixel cannot", "refused", "nas can"], |facts| {
         facts.checkup.devices[0].ports = [(PORT, PortReachability::Refused)].into();
     });
-    // An earlier release does not say which address it has tried.
+    // The device does not say which address it has tried.
     leads_to("firewall", false, &["or a router that translates"], |facts| {
         facts.checkup.devices.truncate(1);
         (facts.checkup.devices[0].hears, facts.checkup.devices[0].ports) =

@@ -6,7 +6,7 @@ use rc_node_model::api::{TroubleKind, TroubleSeverity, TroubleTopic, TroubleView
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let Some(troubles) = &facts.troubles else {
-        let cause = "the running node is older than this program, so schedules, services and disks were not checked";
+        let cause = "the node has not listed its troubles, so schedules, services and disks were not checked";
         return vec![DoctorFinding::note("node", cause, "stop it and start it again")];
     };
     troubles.iter().filter_map(|trouble| finding(facts, trouble)).collect()

@@ -192,21 +192,12 @@ impl UrlDownloader {
             *blake3::Hasher::new().update(url.as_bytes()).update(&peer.0).finalize().as_bytes()
         });
 
-        let earlier = self.last_copy(wanted).await.map(|content| content.blob.hash);
         for peer in peers {
             match self.follow(peer, wanted, DownloadAction::Start, report).await {
                 Some(Err(other)) if other.is_of_device() => {
                     unable.push(peer);
                     // A device that has tried knows more than one that may not.
                     error = if other == DownloadError::not_permitted() { error } else { other };
-                }
-                // Version 0.2.0 passes on the copy that it has.
-                Some(Ok(content)) if content.checked.is_none() && wanted.since.is_some() => {
-                    if earlier != Some(content.blob.hash) {
-                        return Ok(UrlContent { checked: Some(PastInstant::now()), ..content });
-                    }
-                    unable.push(peer);
-                    error = DownloadError::not_checked();
                 }
                 Some(located) => return located,
                 None => {}
@@ -273,10 +264,7 @@ impl UrlDownloader {
                     set(DownloadState::Idle);
                     let report = |progress| set(DownloadState::Following(progress));
                     match self.follow(*peer, wanted, DownloadAction::Follow, &report).await {
-                        // Version 0.2.0 gives no time.
-                        Some(Ok(content)) => {
-                            return Ok(UrlContent { checked: content.checked.or(Some(PastInstant::now())), ..content });
-                        }
+                        Some(Ok(content)) => return Ok(content),
                         Some(Err(error)) if !error.is_of_device() => return Err(error),
                         _ => claims = false,
                     }
@@ -332,7 +320,7 @@ impl UrlDownloader {
         Ok(content)
     }
 
-    /// The states of the connected devices that answer, in the order of their ids. Older versions do not answer.
+    /// The states of the connected devices that answer, in the order of their ids.
     async fn look(&self, wanted: &WantedUrl) -> Vec<(DeviceId, DownloadState)> {
         let ask = |peer| async move {
             let mut stream = StateStream::ask(&*self.0.network, peer, wanted, DownloadAction::Look).await.ok()?;

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use rc_node_base::boxed;
 use rc_node_model::api::{DeviceNames, DeviceState, InvalidRequest, OpenAttempt, WorkDirView, matching};
 use rc_node_model::command::payload::CommandPayload;
-use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::{AttemptReport, DriverError, PeerReport, TaskReport};
 use rc_node_model::routes::{ProgramFindings, ProgramSearch, WorkDirQuery};
@@ -196,20 +195,13 @@ impl<N: NodeApi> ExamineOperations<'_, N> {
             title: "cannot reach the task's work directory".into(),
             ..ApiProblem::new(ErrorCode::NoAnswer, why)
         };
-        let peers = self.cluster.node().peers().await?;
-        let version = peers.into_iter().find(|peer| peer.id == device && !peer.me).and_then(|peer| peer.version);
         let stream = self.cluster.real_node()?.commands().open_work_dirs(device).await.map_err(|_| {
             unreached(format!("only {name} can have it, and that device is offline"))
                 .hint("try again when it is online")
         })?;
 
-        let answer = rc_node_workdirs::ask(stream, &request).await.map_err(|error| match version {
-            Some(version) if !compat::keeps_work_dirs(&version) && error.kind() != io::ErrorKind::TimedOut => {
-                ApiProblem::work_dir_not_found(NOT_KEPT, format!("{name} runs rc-node {version}, which keeps none"))
-                    .hint(format!("upgrade {name}, and run the command again"))
-            }
-            _ => unreached(format!("{name} did not answer: {error}")).hint("try again"),
-        })?;
+        let answer = rc_node_workdirs::ask(stream, &request).await;
+        let answer = answer.map_err(|error| unreached(format!("{name} did not answer: {error}")).hint("try again"))?;
 
         let (view, content) = answer.map_err(|refusal| refused(refusal, &name, &request.path))?;
         let task_id = report.id.to_string();

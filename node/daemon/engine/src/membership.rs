@@ -55,8 +55,8 @@ pub enum MembershipError {
     /// Every device has to agree.
     #[error("{0} is not connected to this device")]
     Away(DeviceId),
-    /// A device runs an older version, or did not answer.
-    #[error("{0} gives no answer; it may run an older version of rc-node")]
+    /// A device did not answer.
+    #[error("{0} gives no answer")]
     Silent(DeviceId),
     /// Another device certifies the cluster at the same moment.
     #[error("{0} is certifying a cluster itself")]

@@ -128,8 +128,7 @@ impl StoreExchange {
         self.records.get_or_init(|| records);
     }
 
-    /// Sends a request to a device, which may be this one. A stream that ends without an answer counts as one to an
-    /// older version, because this one answers even if it fails.
+    /// Sends a request to a device, which may be this one.
     pub(crate) async fn ask(&self, device: DeviceId, request: &StoreRequest) -> Result<StoreAnswer, StoreFailure> {
         let only_reads = matches!(request, StoreRequest::List { .. } | StoreRequest::Check { .. });
         let protocol = if only_reads { JsonProtocol { time_max: READ_TIME_MAX, ..PROTOCOL } } else { PROTOCOL };
@@ -141,10 +140,7 @@ impl StoreExchange {
         match answer {
             Ok(answer) => answer.map_err(|error| (UnreachedReason::Failed, error)),
             Err(ExchangeError::Unreachable(error)) => Err((UnreachedReason::Offline, error.to_string())),
-            Err(ExchangeError::Broken(error)) if error.kind() == io::ErrorKind::TimedOut => {
-                Err((UnreachedReason::Failed, error.to_string()))
-            }
-            Err(ExchangeError::Broken(error)) => Err((UnreachedReason::TooOld, error.to_string())),
+            Err(ExchangeError::Broken(error)) => Err((UnreachedReason::Failed, error.to_string())),
         }
     }
 
@@ -153,7 +149,7 @@ impl StoreExchange {
         let answer = |request| async move {
             let mut answer = self.answer(request).await;
             if let (Ok(answer), true) = (&mut answer, is_guest) {
-                // An older device would give the guest a volume's snapshot for its hash.
+                // A guest can read the tasks, but learns no other hashes, such as those of a volume's snapshots.
                 answer.store.blobs.retain(|holding| holding.task_id.is_some());
             }
             Ok(answer)

@@ -138,7 +138,7 @@ impl CheckpointSender {
         state.sent = Some(latest);
     }
 
-    /// Returns whether the device has the checkpoint now; `None` if it does not answer, as older versions do.
+    /// Returns whether the device has the checkpoint now; `None` if it does not answer.
     async fn copy_to(&self, peer: DeviceId, note: &CheckpointNote) -> Option<bool> {
         // The note goes first. If the blobs do not make it, the next attempt at least knows what it lacks.
         self.tell(peer).await?;

@@ -56,7 +56,7 @@ impl CheckpointSurvey {
 
 impl CheckpointRepository {
     /// Asks about at most 1,000 tasks. Also returns whether all connected devices have answered within `patience`.
-    /// Older versions close the stream, which counts as an answer.
+    /// A stream that breaks counts as an answer.
     pub async fn survey(&self, tasks: &[TaskId], patience: Duration) -> (BTreeMap<TaskId, CheckpointSurvey>, bool) {
         let request = &CheckpointRequest::Ask(tasks.to_vec());
         let ask = |peer: DeviceId| async move {

@@ -1,5 +1,5 @@
 //! The ends of tasks that may begin or end a trouble, until the node has looked at them. Each device that stores a task
-//! sees its end, so a failure is reported also if the device that decided it dies, or has an older version.
+//! sees its end, so a failure is reported also if the device that decided it dies.
 
 use crate::format::Notification;
 use crate::jobs::TaskJob;

@@ -79,9 +79,7 @@ impl DeviceFacts {
     fn named(&self, force: bool) -> Result<DeviceKey, String> {
         let name = &self.name;
         match (self.key, self.accepts) {
-            (_, Some(false)) => {
-                Err(format!("{name} takes no secrets: its owner refuses them, or its rc-node is older"))
-            }
+            (_, Some(false)) => Err(format!("{name} takes no secrets: its owner refuses them")),
             (Some(key), Some(true)) => self.check_sandbox(force).map(|()| key),
             (Some(key), None) if force => Ok(key),
             (Some(_), None) => {

@@ -17,8 +17,6 @@ pub struct ListedReplica {
     pub speed_permille: u32,
     /// Its program has to start first.
     pub is_idle: bool,
-    /// Its device accepts [`StreamKind::MemberForward`](rc_node_streams::side_protocol::StreamKind::MemberForward).
-    pub knows_origins: bool,
 }
 
 /// A service, and the device of one of its replicas.
@@ -71,7 +69,7 @@ mod tests {
     use super::*;
 
     fn replica(id: u8, speed_permille: u32) -> ListedReplica {
-        ListedReplica { device: DeviceId([id; 16]), speed_permille, is_idle: false, knows_origins: true }
+        ListedReplica { device: DeviceId([id; 16]), speed_permille, is_idle: false }
     }
 
     /// The ids of the replicas that get so many connections, each of which ends before the next one.

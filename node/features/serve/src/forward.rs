@@ -246,9 +246,8 @@ impl ServiceForwarder {
             listed.retain(|it| !is_waiting || (!it.is_idle && Instant::now() >= hedge_at));
             if let Some(chosen) = self.choose(service, &listed) {
                 let device = chosen.1.1;
-                let knows_origins = listed.iter().any(|it| it.device == device && it.knows_origins);
                 let kind = match connection.origin {
-                    ClientOrigin::Member if knows_origins => StreamKind::MemberForward,
+                    ClientOrigin::Member => StreamKind::MemberForward,
                     _ => StreamKind::Forward,
                 };
 

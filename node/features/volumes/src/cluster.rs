@@ -1,7 +1,7 @@
 //! The other devices as volumes see them, and the interface to the rest of the node.
 
 use async_trait::async_trait;
-use rc_node_model::capabilities::{RESTORE_CAPABILITY, VOLUME_CAPABILITY};
+use rc_node_model::capabilities::VOLUME_CAPABILITY;
 use rc_scheduler::service::could_run;
 use rc_scheduler::volume::{DeviceCondition, VOLUME_PREFIX, VolumePeer, VolumeSituation, is_full_for};
 use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Incarnation, Liveness, SchedulerView, TaskSpec};
@@ -55,7 +55,6 @@ struct PicturedDevice {
     arch: String,
     condition: DeviceCondition,
     travels: bool,
-    can_restore: bool,
     /// The volumes whose commands it could run.
     runs: BTreeMap<String, CommandFit>,
 }
@@ -107,7 +106,6 @@ impl ClusterPicture {
             arch: record.capacity.arch.clone(),
             condition: condition(&record.capacity.blocked, is_leaving),
             travels: record.capacity.battery_ppm.is_some(),
-            can_restore: record.capacity.permissions.contains(RESTORE_CAPABILITY),
             runs: fits(record, demands),
         };
 
@@ -213,11 +211,6 @@ impl ClusterMemory {
 
     pub(crate) fn online(&self) -> Vec<DeviceId> {
         self.links.keys().copied().collect()
-    }
-
-    /// Whether another device has a version that cannot replace the files of a volume.
-    pub(crate) fn cannot_restore(&self, device: DeviceId) -> bool {
-        self.picture.peers.get(&device).is_some_and(|peer| !peer.can_restore)
     }
 
     /// Makes these devices due for an exchange.

@@ -268,7 +268,7 @@ impl Volume {
         let here = self.situation();
         let own = cfg!(unix).then_some(&here.me);
         let why = match here.peers.iter().chain(own).find(|peer| peer.device == to) {
-            None => "stores no volumes: it is a guest, or runs Windows or an older rc-node",
+            None => "stores no volumes: it is a guest, or runs Windows",
             Some(peer) if peer.online_ms.is_none() => "is offline",
             Some(peer) if peer.condition != rc_scheduler::volume::DeviceCondition::Working => "takes no work now",
             Some(peer) if !peer.could_run => "cannot run the command that uses the volume",

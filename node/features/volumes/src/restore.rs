@@ -4,7 +4,6 @@ use crate::cluster::VolumeHost;
 use crate::registry::VolumeRegistry;
 use crate::requests::{Names, refused};
 use crate::volume::LocalStatus;
-use rc_node_base::locks::locked;
 use rc_node_model::problem::ApiProblem;
 use rc_scheduler::BlobRef;
 use rc_scheduler::volume::VolumeWish;
@@ -58,9 +57,6 @@ impl VolumeRegistry {
         let unchanged =
             |cause: &str, hint| refused(format!("the volume {name} on {device} is unchanged: {cause}"), hint);
         let look = "`rc-node volume ls` shows its state";
-        if locked(&self.node.cluster).cannot_restore(home) {
-            return Err(unchanged("that device has an older rc-node", "update it, or move the volume"));
-        }
         let _pin = self.node.blobs.pin([root.hash]);
 
         let is_settled = |status: &LocalStatus| status.has_directory || !status.is_busy;

@@ -69,7 +69,7 @@ impl WorkDirContent {
 /// Sends a request over a stream whose first byte has been sent.
 ///
 /// # Errors
-/// The device does not answer. Older versions close the stream.
+/// The device does not answer.
 pub async fn ask(
     mut stream: Box<dyn PeerStream>,
     request: &WorkDirRequest,

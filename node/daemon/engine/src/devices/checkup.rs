@@ -1,7 +1,7 @@
 //! Finds out how the other devices see this one: whether they can connect to it, whether they hear its announcements,
 //! what time they have, and which version they run.
 //!
-//! A request is a [`CheckupRequest`], and the answer a [`CheckupReply`]. Older versions close the stream. The asked
+//! A request is a [`CheckupRequest`], and the answer a [`CheckupReply`]. The asked
 //! device connects only to the host that asks, so that no device can make another one connect to a third.
 
 mod dials;
@@ -108,7 +108,7 @@ pub struct CheckupReport {
     pub twins: bool,
     /// The devices that are connected only through another one.
     pub relayed: BTreeSet<DeviceId>,
-    /// The devices that were asked and gave no answer, perhaps because their version is older.
+    /// The devices that were asked and gave no answer.
     pub silent: BTreeSet<DeviceId>,
     /// The other answers.
     pub checked: Vec<PeerCheckup>,

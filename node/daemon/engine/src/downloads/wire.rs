@@ -68,7 +68,7 @@ pub(crate) struct WantedUrl {
     pub(crate) token: Option<Vec<u8>>,
 }
 
-/// The content that a URL has had. Version 0.2.0 knows only the blob.
+/// The content that a URL has had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UrlContent {
     #[serde(flatten)]
@@ -133,11 +133,6 @@ impl DownloadError {
     pub(super) fn not_permitted() -> Self {
         let message = "no device that is online and works now may download for this task; \
                        on one with the Internet, run: rc-node allow command,network_access";
-        Self::new(ErrorClass::PermissionDenied, message.to_owned())
-    }
-
-    pub(super) fn not_checked() -> Self {
-        let message = "only devices with version 0.2.0 may download, and they do not ask the server again";
         Self::new(ErrorClass::PermissionDenied, message.to_owned())
     }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 fn note_for(failed: &[&TaskReport]) -> NewTask {
     let (ended_ms, task) = failed.iter().map(|task| (ended_ms(task), task.id)).max().unwrap_or_default();
-    // Older versions hide this type from their lists, too.
+    // Lists of tasks hide this type.
     let spec = TaskSpec { idempotency_key: Some(format!("dismissed/{task}/{ended_ms}")), ..never_run(MAP_JOB_KEPT_AS) };
     NewTask::new(spec, b"{}".to_vec().into())
 }

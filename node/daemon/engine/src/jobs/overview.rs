@@ -77,7 +77,7 @@ impl<N: NodeApi> JobOperations<'_, N> {
     /// Asks the devices for the jobs that a full list of tasks may hide.
     async fn hidden_jobs(&self, query: JobQuery, depth: SearchDepth) -> Result<HiddenJobs, ApiProblem> {
         let mut hidden = HiddenJobs::default();
-        // These come first, because devices with an older version can only list their batches.
+        // The newest batches are found without a search, which a page that asks again and again leaves out.
         hidden.batches.extend(self.cluster.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
 
         if let Some(node) = self.cluster.node().driver_handle()

@@ -5,7 +5,7 @@
 //! device for jobs instead. A device finds its open jobs among the records in its memory, which include all open tasks.
 //! The records of ended tasks are on disk, so it finds those jobs in its [`JobStarts`](crate::aliases::JobStarts).
 //!
-//! A request is a [`JobQuery`], and the answer a list of [`JobStart`]. Older versions close the stream.
+//! A request is a [`JobQuery`], and the answer a list of [`JobStart`].
 
 use crate::aliases::JobStart;
 use crate::handle::NodeHandle;

@@ -10,7 +10,7 @@ impl From<MembershipError> for ApiProblem {
                 "`rc-node peers certify` changes that, and with `--without DEVICE` it shuts a device out at once; read `rc-node help security` first"
             }
             MembershipError::Away(_) | MembershipError::Silent(_) => {
-                "start it, or install this version on it; `--without` leaves it out of the cluster"
+                "start it, or upgrade it if `rc-node peers` says so; `--without` leaves it out of the cluster"
             }
             MembershipError::Busy(_) => "try again in a moment",
             MembershipError::NotAMember => {

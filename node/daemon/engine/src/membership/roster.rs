@@ -1,7 +1,7 @@
 //! Asks other devices about members: for the records of those that this device has never met, so that it can name and
 //! revoke them, and for the numbers of their tasks, which a revocation needs.
 //!
-//! A request is a [`RosterQuery`], the answer a [`RosterReply`]. Older versions close the stream.
+//! A request is a [`RosterQuery`], the answer a [`RosterReply`].
 
 use crate::handle::NodeHandle;
 use data_encoding::BASE64;
@@ -146,7 +146,7 @@ impl NodeHandle {
         }
 
         if !is_complete {
-            // Older versions list their newest open tasks.
+            // A stream has broken. A number that is too low would cancel valid tasks, so the open ones are listed.
             let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
             let listed = self.driver().command(UserCommand::List { limit: u32::MAX, which }, |_, reply| match reply {
                 CommandReply::Tasks { tasks, .. } => Ok(tasks),

@@ -228,7 +228,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         };
 
         if !is_complete {
-            // Devices with an older version can only list their tasks.
+            // The stream to a device may have broken, and a missing match would make another one look unique.
             let (newest, _) = self.node().list(LISTED_MAX, Vec::new()).await?;
             matches.extend(matching(&query, &newest));
             matches.extend(matching(&query, &self.open_tasks().await?));

@@ -7,7 +7,7 @@ use crate::handle::NodeHandle;
 use async_trait::async_trait;
 use rc_node_driver::event_loop::state::Driver;
 use rc_node_driver::hooks::TaskObserver;
-use rc_node_model::capabilities::{CONNECT_CAPABILITY, IMAGE_SERVICES_CAPABILITY};
+use rc_node_model::capabilities::CONNECT_CAPABILITY;
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{
@@ -386,9 +386,8 @@ impl ServiceDirectory for NodeHandle {
             let own = listed_replicas(&record.capacity).filter(|(id, _)| id.service == service);
             let phases = own.filter_map(|(_, note)| Some(ReplicaNote::decode(note)?.phase));
             let is_idle = phases.filter(|it| it.takes_connections()).map(|it| it == ReplicaPhase::Idle).min()?;
-            let knows_origins = record.capacity.permissions.contains(IMAGE_SERVICES_CAPABILITY);
             let speed_permille = speed_class(view, record.device);
-            Some(ListedReplica { device: record.device, speed_permille, is_idle, knows_origins })
+            Some(ListedReplica { device: record.device, speed_permille, is_idle })
         };
         let all = move |driver: &mut Driver| {
             let view = driver.core.view();

@@ -20,7 +20,7 @@ use rc_node_software::SoftwareLock;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{BlobHash, TaskId};
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -52,9 +52,8 @@ pub(crate) struct RequestedLock {
 struct LockBlob {
     with: SoftwareRequest,
     lock: Box<RawValue>,
-    /// Has the lock instead if older devices must not read it, because they would skip some of its packages. `lock` then
-    /// has a text, which their error quotes.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Releases up to 0.7.0 have stored some locks here, with only a text in `lock`.
+    #[serde(skip_serializing)]
     further_lock: Option<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     attachments: LockAttachments,
@@ -81,12 +80,10 @@ impl RequestedLock {
 
     pub(super) async fn put(&self, blobs: &BlobRepository) -> Result<BlobHash, SoftwareFailure> {
         let lock = serde_json::from_slice(&self.lock.encode()).map_err(SoftwareFailure::of_device)?;
-        let too_old = to_raw_value("this device needs a newer rc-node").map_err(SoftwareFailure::of_device)?;
-        let (lock, further_lock) = if self.lock.further.is_empty() { (lock, None) } else { (too_old, Some(lock)) };
         let bytes = serde_json::to_vec(&LockBlob {
             with: self.with.clone(),
             lock,
-            further_lock,
+            further_lock: None,
             attachments: self.attachments.clone(),
         });
         let bytes = bytes.map_err(SoftwareFailure::of_device)?;

@@ -27,8 +27,6 @@ pub(crate) struct SoftwarePeer {
     pub(crate) is_online: bool,
     /// Its owner allows software.
     pub(crate) allows: bool,
-    /// Its version knows software.
-    is_recent: bool,
     /// `None` unless it installs software.
     pub(crate) platform: Option<SoftwarePlatform>,
     /// Why it accepts no work, apart from its load.
@@ -62,7 +60,6 @@ pub(crate) async fn members(node: &NodeHandle) -> Result<Vec<SoftwarePeer>, Driv
             name: names.get(&peer.id).filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| peer.id.to_string()),
             is_online,
             allows: has.permissions.contains(Capacity::SOFTWARE_PERMISSION),
-            is_recent: has.permissions.contains(Capacity::DATA_CAPABILITY),
             platform: has.notes.get(PLATFORM_NOTE).and_then(|text| text.parse().ok()),
             blocked: has.blocked.iter().find(|by| **by != Blocked::Busy).map(blocked),
             mounts_systems: has.sandbox_level >= 2,
@@ -110,7 +107,7 @@ pub(crate) async fn announce(node: &NodeHandle, removed: Vec<String>) -> Result<
     let call = SoftwareCall::Changed { removed };
     let mut told = Vec::new();
     for peer in members(node).await? {
-        told.extend((peer.is_online && peer.is_recent).then(|| timeout(limit, ask(node, peer.id, &call))));
+        told.extend(peer.is_online.then(|| timeout(limit, ask(node, peer.id, &call))));
     }
     join_all(told).await;
     Ok(())
@@ -118,6 +115,6 @@ pub(crate) async fn announce(node: &NodeHandle, removed: Vec<String>) -> Result<
 
 /// Names a device whose owner could allow software, and the line for that.
 pub(super) fn how_to_allow<'a>(mut members: impl Iterator<Item = &'a SoftwarePeer>) -> String {
-    let device = members.find(|peer| peer.is_online && peer.is_recent).map_or("a device", |peer| &peer.name);
+    let device = members.find(|peer| peer.is_online).map_or("a device", |peer| &peer.name);
     format!("on {device}, run: rc-node allow command,software")
 }

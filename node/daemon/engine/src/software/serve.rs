@@ -110,8 +110,8 @@ async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
     let status = DeviceSoftware {
         platform: Some(local.platform()),
         cannot_download: local.sources().micromamba().err().map(|error| error.to_string()),
-        builds: Some(local.sources().can_build()),
-        has_apt: Some(local.sources().apt().is_ok()),
+        builds: local.sources().can_build(),
+        has_apt: local.sources().apt().is_ok(),
         has_reached: *locked(&local.has_reached),
         provides: local.provides.clone(),
         offers_system_packages: false,

@@ -27,11 +27,9 @@ pub(crate) async fn ask_sources(
     let mut failures = BTreeMap::new();
     let mut lost_at = None;
     let is_lost = |(_, failure): &(String, SoftwareFailure)| failure.kind == FailureKind::Lost;
-    let (is_further, needs_apt) = match call {
-        SoftwareCall::Resolve { with, from_debian, .. } => {
-            (!with.further().is_empty(), with.has_system() || !from_debian.is_empty())
-        }
-        _ => (false, false),
+    let needs_apt = match call {
+        SoftwareCall::Resolve { with, from_debian, .. } => with.has_system() || !from_debian.is_empty(),
+        _ => false,
     };
 
     let has_archive = matches!(call, SoftwareCall::Resolve { with, .. } if with.further().image.iter().any(|it| it.archive().is_some()));
@@ -42,7 +40,7 @@ pub(crate) async fn ask_sources(
         devices.retain(|(peer, _)| is_trusted(peer.id) && failures.get(&peer.id).is_none_or(is_lost));
         devices.sort_by_cached_key(|(peer, status)| {
             // The user's own sources of apt have the packages and versions that the user knows.
-            let may_serve = |status: &DeviceSoftware| status.has_apt == Some(true) && status.has_reached != Some(false);
+            let may_serve = |status: &DeviceSoftware| status.has_apt && status.has_reached != Some(false);
             let is_first = peer.id == node.software().me()
                 && (has_archive || (needs_apt && status.as_ref().is_some_and(may_serve)));
             (!is_first, Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
@@ -50,12 +48,6 @@ pub(crate) async fn ask_sources(
 
         for (peer, status) in devices {
             let outcome = match status {
-                Some(DeviceSoftware { builds: None, .. }) if matches!(call, SoftwareCall::Resolve { with, .. } if with.needs_capability()) => {
-                    Err(SoftwareFailure::of_device("its rc-node is too old for lock files, hashes and projects"))
-                }
-                Some(DeviceSoftware { has_apt: None, .. }) if is_further || needs_apt => {
-                    Err(SoftwareFailure::of_device("its rc-node is too old for apt:, npm:, image: and local:"))
-                }
                 Some(status) => {
                     if !has_pack(&status, key) && status.cannot_download.is_none() {
                         asking(&peer.name);
@@ -85,15 +77,14 @@ fn has_pack(status: &DeviceSoftware, key: &str) -> bool {
 }
 
 /// The more a device promises, the earlier it is asked: one without Internet may take long to find that out.
-fn promise(status: &DeviceSoftware, key: &str) -> [bool; 7] {
+fn promise(status: &DeviceSoftware, key: &str) -> [bool; 6] {
     let is_working = status.jobs.iter().any(|job| job == key);
     let reached = status.has_reached;
     [
         has_pack(status, key),
         status.cannot_download.is_none(),
         reached != Some(false),
-        status.builds.is_some(),
-        status.builds == Some(true),
+        status.builds,
         is_working,
         reached == Some(true),
     ]

@@ -46,7 +46,7 @@ pub(crate) enum SoftwareCall {
     /// Name the pack for a platform; download it if you lack it.
     Pack { lock: LockRef, platform: SoftwarePlatform },
     /// Begin to install. With `again`, also if that has failed in a way that does not pass. With `stands_by`, no task
-    /// needs it yet; devices before 0.6.0 ignore that.
+    /// needs it yet.
     Install {
         id: String,
         lock: Option<BlobHash>,
@@ -75,10 +75,9 @@ pub(crate) struct DeviceSoftware {
     pub(crate) platform: Option<SoftwarePlatform>,
     /// Why it cannot be a source.
     pub(crate) cannot_download: Option<String>,
-    /// Whether it builds source packages; `None` for version 0.2.0, which silently takes older releases.
-    pub(crate) builds: Option<bool>,
-    /// `None` before version 0.5.0, which knows only conda packages and wheels.
-    pub(crate) has_apt: Option<bool>,
+    /// Whether it builds source packages.
+    pub(crate) builds: bool,
+    pub(crate) has_apt: bool,
     /// Whether its last try reached the package sources.
     pub(crate) has_reached: Option<bool>,
     pub(crate) provides: Vec<String>,

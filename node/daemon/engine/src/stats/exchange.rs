@@ -52,8 +52,7 @@ pub(super) struct DeviceStats {
     pub(super) counts: PeriodCounts,
     /// Whether time ran out before everything was counted.
     pub(super) partial: bool,
-    /// How long the device has run in total, in milliseconds; older versions do not send it.
-    #[serde(default)]
+    /// How long the device has run in total, in milliseconds; `None` if its node was too busy to count.
     pub(super) ran_ms: Option<u64>,
 }
 

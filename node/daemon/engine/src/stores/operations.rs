@@ -8,7 +8,6 @@ use futures_util::future::join_all;
 use rc_node_model::api::{
     DeviceState, InvalidRequest, StoreView, StoresView, UnreachedReason, UnreachedStore, distinct,
 };
-use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::routes::{HOLDINGS_LISTED_MAX, PruneQuery, StoresQuery};
@@ -69,13 +68,8 @@ impl<'a> StoreRounds<'a> {
         let name = |id: DeviceId| names.get(&id).filter(|name| !name.is_empty()).cloned().unwrap_or(id.to_string());
         let named = |(id, answer)| StoreView { device: name(id), device_id: id.to_string(), ..store(id, answer) };
         let unreached = |peer: &PeerReport| {
-            let (reason, error) = self.failed.get(&peer.id)?;
-            let can_answer = peer.version.as_deref().is_some_and(compat::describes_store);
-            let reason = match reason {
-                UnreachedReason::TooOld if can_answer => UnreachedReason::Failed,
-                reason => *reason,
-            };
-            let error = (reason == UnreachedReason::Failed).then(|| error.clone());
+            let (reason, error) = self.failed.get(&peer.id)?.clone();
+            let error = (reason == UnreachedReason::Failed).then_some(error);
             Some(UnreachedStore { device: name(peer.id), device_id: peer.id.to_string(), reason, error })
         };
 

@@ -74,7 +74,7 @@ impl<N: NodeApi> StoreOperations<'_, N> {
 
         let mut plan = RemovalPlan::of(&mut rounds, &(&removal.tasks | &removal.internal)).await;
         if !rounds.is_complete() {
-            // Devices with an older version can only list their tasks.
+            // A device that has failed to answer may have an open task that needs the files.
             for open in self.cluster.open_tasks().await? {
                 plan.needs.used.extend(open.spec.iter().flat_map(used_tasks).map(|used| (used, open.id)));
             }

@@ -39,8 +39,8 @@ pub(super) async fn require_access<N: NodeApi>(cluster: &ClusterOperations<N>, t
 
 /// Keeps commands that need a POSIX shell away from Windows, by requiring a device that can limit the size of files.
 ///
-/// The limit itself does not matter. It stands for "has a POSIX shell", because exactly the Unix devices offer it, in all
-/// versions, and coordinators of all versions check it. If such a command reaches Windows anyway, that device passes it on.
+/// The limit itself does not matter. It stands for "has a POSIX shell", because exactly the Unix devices offer it, and
+/// coordinators check it. If such a command reaches Windows anyway, that device passes it on.
 pub(super) async fn require_shell<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
     if tasks.iter().any(may_require_shell) && cluster.names().await.has_windows() {
         for task in tasks.iter_mut().filter(|task| may_require_shell(task) && needs_shell(&task.payload)) {

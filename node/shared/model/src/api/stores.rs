@@ -115,8 +115,6 @@ pub struct UnreachedStore {
 pub enum UnreachedReason {
     /// It is not connected.
     Offline,
-    /// Its version does not know the request.
-    TooOld,
     /// It did not answer in time, or reported an error.
     Failed,
 }

@@ -54,7 +54,7 @@ pub(crate) async fn rm(paths: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
                 _ => String::new(),
             };
 
-            let later = if view.tasks == 0 { ["", ""] } else { [ON_RETURN, ON_UPGRADE] };
+            let later = if view.tasks == 0 { "" } else { ON_RETURN };
             print_devices(&mut out, &view.stores, note, later)?;
         }
     }
@@ -97,4 +97,3 @@ async fn unwritten_files(client: &mut ApiClient, job: &str) -> Option<String> {
 }
 
 const ON_RETURN: &str = "; it removes the files when it returns";
-const ON_UPGRADE: &str = "; it removes the files when it is upgraded";

@@ -13,12 +13,12 @@ pub(crate) fn exit_code(view: &StoresView) -> u8 {
     if has_failed { ExitKind::SomeFailed } else { ExitKind::Ok }.code()
 }
 
-/// Prints a line for each device. `later` continues the notes of offline and of old devices.
+/// Prints a line for each device. `later` continues the notes of offline devices.
 pub(crate) fn print_devices(
     out: &mut FormatPrinter<Stdout>,
     view: &StoresView,
     note: impl Fn(&StoreView) -> String,
-    later: [&str; 2],
+    later: &str,
 ) -> Result<(), CliError> {
     let reached = view.devices.iter().map(|store| DeviceRow {
         name: &store.device,
@@ -29,8 +29,7 @@ pub(crate) fn print_devices(
 
     let unreached = view.unreached.iter().map(|store| {
         let note = match store.reason {
-            UnreachedReason::Offline => format!("offline{}", later[0]),
-            UnreachedReason::TooOld => format!("its rc-node is too old for this{}", later[1]),
+            UnreachedReason::Offline => format!("offline{later}"),
             UnreachedReason::Failed => format!("failed: {}", store.error.as_deref().unwrap_or_default()),
         };
         DeviceRow { name: &store.device, id: &store.device_id, sizes: [None; 3], note }

@@ -25,7 +25,7 @@ pub(crate) async fn prune(paths: &NodePaths, dry_run: bool, format: OutputFormat
         return Ok(exit_code(&view));
     }
 
-    print_devices(&mut out, &view, kept_words, ["", ""])?;
+    print_devices(&mut out, &view, kept_words, "")?;
     let mut progress = ProgressReporter::stderr();
     if dry_run {
         progress.notice("nothing was deleted; FREED is what `rc-node blob prune` would free");
@@ -73,7 +73,7 @@ pub(crate) async fn list(paths: &NodePaths, limit: Option<usize>, format: Output
         parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
     };
 
-    print_devices(&mut out, &view, note, ["", ""])?;
+    print_devices(&mut out, &view, note, "")?;
     Ok(ExitKind::Ok.code())
 }
 
