@@ -121,7 +121,7 @@ impl EntryHistory {
 
         match self.standing().split_last() {
             Some((newest, _)) if self.needs_merge() => steps.push(KeeperStep::Merge(newest.task)),
-            // The device that has replaced a version cancels it, and an older release may think the other one is older.
+            // The device that has replaced a version cancels it first.
             Some((_, older)) if task_type != DEFINITION_TYPE => {
                 steps.extend(older.iter().map(|version| KeeperStep::CancelOrphan(version.task)));
             }

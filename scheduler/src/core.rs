@@ -87,14 +87,6 @@ impl Scheduler {
         self.env.set_bulk_command_test(test);
     }
 
-    /// Lets the core ask which devices a task prefers (rule 23a). `reader` gets a specification and a payload. If older
-    /// versions would run that task differently, it returns a permission that only the newer ones list. A device
-    /// without this permission then gets the task only if no other device fits. To be called before the first input.
-    #[doc(hidden)]
-    pub const fn read_preferences_with(&mut self, reader: fn(&TaskSpec, &[u8]) -> Option<&'static str>) {
-        self.env.read_preference = reader;
-    }
-
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.
     /// `poll` must have been drained to `Idle` since the previous input.
     pub fn handle(&mut self, now: ClockTimes, input: SchedulerInput) {

@@ -50,7 +50,7 @@ pub struct Capacity {
     pub os_version: String,
     #[serde(rename = "c")]
     pub cpu_cores_milli: Option<u32>,
-    /// The speed of its fastest core, in thousandths of that of an ordinary one (rule 22e). Older versions send none.
+    /// The speed of its fastest core, in thousandths of that of an ordinary one (rule 22e).
     #[serde(rename = "C", skip_serializing_if = "Option::is_none")]
     pub speed_permille: Option<u32>,
     #[serde(rename = "u")]
@@ -135,13 +135,13 @@ pub struct Capacity {
 #[doc(hidden)]
 pub const CPU_WATCH_NOTE: &str = "watches-cpu";
 /// The note of a device whose owner has set no number of tasks. Its replicas need no slots, and its long commands share
-/// theirs (rule 27f). The text is that of 0.6.0, where only services depended on it.
+/// theirs (rule 27f). Other devices read this text, so it cannot change.
 #[doc(hidden)]
 pub const DEFAULT_SLOTS_NOTE: &str = "services-by-memory";
 
 impl Capacity {
     /// The entry of `permissions` by which a device says that its version knows directories and read-only data. It is
-    /// a permission because coordinators of all versions compare those.
+    /// a permission because coordinators compare those.
     #[doc(hidden)]
     pub const DATA_CAPABILITY: &'static str = "data";
     /// A task that requires this only takes turns with its dependencies: it starts when they have ended in any way.

@@ -14,7 +14,7 @@ pub use keeper::{
 };
 pub(crate) use moves::listed_moves;
 pub use moves::{MOVE_NOTE_PREFIX, MOVING_CAPABILITY, MoveCause, ReplicaMove, speed_class, wanted_move};
-pub use scaling::{LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, ReplicaLoad, ReplicaRange, SCALING_CAPABILITY, can_scale};
+pub use scaling::{LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, ReplicaLoad, ReplicaRange, SCALING_CAPABILITY};
 pub use stage::{ReplicaStage, TRIAL_MS};
 
 use crate::device::Capacity;

@@ -34,11 +34,6 @@ pub(crate) fn suspends_commands(has: &Capacity) -> bool {
     has.permissions.contains(SUSPENSION_CAPABILITY)
 }
 
-/// Whether a device, as a coordinator, counts a suspension toward the timeout. Version 0.1.0 cannot be told of one.
-pub(crate) fn counts_suspensions(has: &Capacity) -> bool {
-    !suspends_commands(has) && !has.permissions.contains(Capacity::DATA_CAPABILITY)
-}
-
 /// Whether a task is a command on which no service, no other command and no connected user depends.
 pub(crate) fn is_plain_command(spec: &TaskSpec) -> bool {
     spec.task_type == "command"

@@ -55,19 +55,10 @@ pub(crate) enum KnownNeeds {
     /// The task needs nothing beyond its type.
     Nothing,
     /// The task has further needs.
-    These(Box<AllNeeds>),
+    These(Box<TaskNeeds>),
 }
 
-/// The needs that the node reads from a task's specification and payload, which the scheduler cannot interpret itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AllNeeds {
-    pub(super) kind: TaskNeeds,
-    /// A permission that only newer versions of rc-node list. A device without it may still get the task, but its older
-    /// version would run the task differently.
-    preferred: Option<&'static str>,
-}
-
-static NOTHING: AllNeeds = AllNeeds { kind: TaskNeeds { program: String::new(), paths: Vec::new() }, preferred: None };
+static NOTHING: TaskNeeds = TaskNeeds { program: String::new(), paths: Vec::new() };
 
 /// Penalties of the devices that fit a task. The device with the fewest penalties wins.
 pub(crate) struct DevicePenalties<'a> {
@@ -77,7 +68,7 @@ pub(crate) struct DevicePenalties<'a> {
     past: PlacementHistory,
     /// The devices that were at fault with the task since it was submitted or retried.
     at_fault: BTreeSet<DeviceId>,
-    needs: Cow<'a, AllNeeds>,
+    needs: Cow<'a, TaskNeeds>,
     /// The kind of work, if any device was at fault lately.
     work: Option<u64>,
     /// When the task was submitted or retried. A device that has failed the same kind of work since then counts as tried.
@@ -92,23 +83,21 @@ pub(crate) struct DevicePenalties<'a> {
 // can be compared as numbers.
 
 /// The task must not run again there.
-const BARRED: u16 = 512;
+const BARRED: u16 = 256;
 /// The owner does not grant the paths that the task uses.
-const PATHS: u16 = 256;
+const PATHS: u16 = 128;
 /// The device has less memory than the task or its job has turned out to need.
-const SMALL: u16 = 128;
+const SMALL: u16 = 64;
 /// The last holder has named the devices that should get the task, e.g. because they have its program, and this device
 /// is not among them.
-pub(super) const UNNAMED: u16 = 64;
+pub(super) const UNNAMED: u16 = 32;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried. Or the task has failed, and is not worth a try there.
-const TRIED: u16 = 32;
+const TRIED: u16 = 16;
 /// The device has failed commands of the job that succeeded elsewhere.
-const DROPPED: u16 = 16;
+const DROPPED: u16 = 8;
 /// The device has failed all its commands of a job that gets no second tries, while another device does better.
-const FAILING: u16 = 8;
-/// The device has an older version, which would run the task in another way.
-const OLDER: u16 = 4;
+const FAILING: u16 = 4;
 /// The device failed the task or crashed with it before.
 const BLAMED: u16 = 2;
 /// The device could not run the same kind of work lately, or has no success in the job of a failed command.
@@ -155,10 +144,9 @@ impl DevicePenalties<'_> {
 
         let mut penalties = 0;
         let mut add = |applies: bool, penalty| penalties |= if applies { penalty } else { 0 };
-        add(!self.needs.kind.are_granted(&record.capacity), PATHS);
+        add(!self.needs.are_granted(&record.capacity), PATHS);
         add(is_smaller(record, self.memory_need), SMALL);
         add(self.at_fault.contains(&device) || has_failed_similar, TRIED);
-        add(self.needs.preferred.is_some_and(|it| !record.capacity.permissions.contains(it)), OLDER);
         add(self.past.blamed.contains(&device), BLAMED);
         add(fault.is_some_and(|at| self.env.now() < at + self.env.config().fault_pause), FAULTY);
         if let Some(rerun) = &self.rerun {
@@ -195,8 +183,6 @@ pub(crate) const fn why_avoided(against: u16) -> &'static str {
         DROPPED_FROM_JOB
     } else if against & FAILING != 0 {
         FAILING_IN_JOB
-    } else if against & OLDER != 0 {
-        "its older rc-node would run the task in another way"
     } else if against & BLAMED != 0 {
         "the task failed there, or the device crashed with it"
     } else {
@@ -237,7 +223,7 @@ impl Coordinator {
             faults: &self.faults,
             past: past(env, peers, record),
             at_fault: faults(record).map(|(device, _)| device).collect(),
-            work: has_recent_faults.then(|| needs.kind.work(&spec.task_type)),
+            work: has_recent_faults.then(|| needs.work(&spec.task_type)),
             needs,
             since: entry.map_or(now, |entry| entry.seen().round()),
             memory_need: memory_needs(record).map(|(_, bytes)| bytes).fold(job_memory_need, u64::max),
@@ -257,9 +243,8 @@ impl Coordinator {
         let objections = self.objections(env, peers, devices, entry);
         let mut kept_from = objections.past.devices();
 
-        let AllNeeds { kind, preferred } = &*objections.needs;
         let has_lessons = objections.work.is_some() || objections.memory_need > 0 || objections.siblings.is_some();
-        if has_lessons || objections.rerun.is_some() || !kind.paths.is_empty() || preferred.is_some() {
+        if has_lessons || objections.rerun.is_some() || !objections.needs.paths.is_empty() {
             let against = devices.all().filter(|record| objections.against(record) & !(TRIED | BLAMED) != 0);
             kept_from.extend(against.map(|record| record.device));
         }
@@ -293,7 +278,7 @@ impl Coordinator {
             return;
         }
 
-        let work = read_needs(env, entry.spec(), entry.record()).kind.work(&entry.spec().task_type);
+        let work = read_needs(env, entry.spec(), entry.record()).work(&entry.spec().task_type);
         if fault.is_none() {
             self.faults.seen.remove(&(work, device));
             return;
@@ -310,7 +295,7 @@ impl Coordinator {
     /// Clears the devices that have rejected a task's payload. The last version has rejected it, too, so the payload is at
     /// fault.
     fn forget_rejections(&mut self, env: &LocalContext, entry: &RecordEntry) {
-        let work = read_needs(env, entry.spec(), entry.record()).kind.work(&entry.spec().task_type);
+        let work = read_needs(env, entry.spec(), entry.record()).work(&entry.spec().task_type);
         for (device, _) in faults(entry.record()).filter(|(_, cause)| *cause == RerunCause::RejectedPayload) {
             self.faults.seen.remove(&(work, device));
         }
@@ -365,7 +350,7 @@ pub(super) fn needs_of<'a>(
     entry: Option<&'a RecordEntry>,
     spec: &TaskSpec,
     record: &FactRecord,
-) -> Cow<'a, AllNeeds> {
+) -> Cow<'a, TaskNeeds> {
     match entry.map(|entry| &entry.coordinated().needs) {
         Some(KnownNeeds::These(needs)) => Cow::Borrowed(&**needs),
         Some(KnownNeeds::Nothing) => Cow::Borrowed(&NOTHING),
@@ -373,9 +358,9 @@ pub(super) fn needs_of<'a>(
     }
 }
 
-fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> AllNeeds {
+fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> TaskNeeds {
     let payload = record.resolve().submitted.map_or(&[][..], |submitted| &submitted.payload);
-    AllNeeds { kind: (env.config().read_needs)(spec, payload), preferred: (env.read_preference)(spec, payload) }
+    (env.config().read_needs)(spec, payload)
 }
 
 /// Reads the needs and the traits of a task that starts to wait here.

@@ -53,9 +53,7 @@ pub(super) struct JobLessons {
 /// Identifies the job of a task: its batch, its `map`, or else its kind of work.
 pub(super) fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let spec = entry.spec();
-    traits_of(env, entry)
-        .job
-        .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
+    traits_of(env, entry).job.unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).work(&spec.task_type))
 }
 
 /// Whether a task is one of the commands of a job.

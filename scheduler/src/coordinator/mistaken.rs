@@ -1,6 +1,6 @@
 //! Corrects the end of a task that a device decided without knowing what the others did, e.g. a failure although the task
 //! succeeded on the other side of a split (rule 24i). A decision cannot be changed. So the task is reopened in a new round,
-//! because every version of rc-node prefers the decision of a later round.
+//! because the decision of a later round counts.
 
 use super::next_action::DecisionInputs;
 use super::overtaken::REPEAT_ROUNDS_MAX;

@@ -1,6 +1,6 @@
 //! Replaces the decision about a task's end if it rests on an old attempt, although a newer attempt has started, e.g. on
 //! the other side of a split (rule 24f). A decision cannot be changed. So the task is reopened in a new round, because
-//! every version of rc-node prefers the decision of a later round.
+//! the decision of a later round counts.
 
 use super::next_action::DecisionInputs;
 use crate::core::Scheduler;
@@ -36,7 +36,7 @@ impl DecisionInputs<'_> {
             return None;
         }
 
-        // A coordinator of an older version may make the same decision again in the new round. Its lease is then not above
+        // A coordinator that lacks facts may make the same decision again in the new round. Its lease is then not above
         // the `floor`, the highest lease of earlier rounds. Such a repeated decision is replaced only by a newer result.
         let result = record.result(self.entry.spec()).filter(|epoch| record.is_newer(*epoch, decided));
         let may_repeat = result.is_some() && self.state.round < REPEAT_ROUNDS_MAX;
@@ -94,7 +94,7 @@ impl Scheduler {
         }
 
         if let Some(result) = result {
-            // In the same write, or a coordinator of an older version would choose the lowest lease again.
+            // In the same write, or a coordinator that lacks this result would choose the lowest lease again.
             self.settle(task, TaskVerdict::Result(result));
         } else if is_cancelled {
             self.write(task, Fact::CancelAsked(CancelAsked { by, round }));

@@ -14,8 +14,6 @@ pub(crate) struct LocalContext {
     data_reader: DataReader,
     /// See [`Scheduler::recognise_bulk_commands_with`](super::Scheduler::recognise_bulk_commands_with).
     is_bulk_command: fn(&TaskSpec) -> bool,
-    /// See [`Scheduler::read_preferences_with`](super::Scheduler::read_preferences_with).
-    pub(crate) read_preference: fn(&TaskSpec, &[u8]) -> Option<&'static str>,
     now: ClockTimes,
     inc: Incarnation,
     /// How long this device has run over all its starts, in microseconds.
@@ -29,17 +27,7 @@ impl LocalContext {
     pub(crate) fn new(me: DeviceId, config: SchedulerConfig, inc: Incarnation, now: ClockTimes, ran_s: u64) -> Self {
         let data_reader = DataReader::default();
         let ran_us = ran_s.saturating_mul(1_000_000);
-        Self {
-            me,
-            config,
-            data_reader,
-            is_bulk_command: |_| false,
-            read_preference: |_, _| None,
-            now,
-            inc,
-            ran_us,
-            sleeps: 0,
-        }
+        Self { me, config, data_reader, is_bulk_command: |_| false, now, inc, ran_us, sleeps: 0 }
     }
 
     /// The environment of a device with the usual constants, for tests of single parts.

@@ -1,5 +1,5 @@
 //! Decides when a suspended command is no longer worth waiting for (rule 27e). The holder decides, because the laptop
-//! that has granted the lease may be away for the day, or run an older version.
+//! that has granted the lease may be away for the day.
 //!
 //! To *give way* is to stop the attempt and release its lease, so that the task runs elsewhere. Before that, a
 //! suspended command may get a copy on another device. The two are then *rivals* in a *race*: both holders publish
@@ -15,9 +15,9 @@ use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
 use crate::record::{LeaseEnd, ReleaseReason};
 use crate::reservation::has_room_for;
 use crate::store::RecordEntry;
-use crate::suspension::{AttemptNote, SuspensionCause, counts_suspensions, memory_floor_bytes};
+use crate::suspension::{AttemptNote, SuspensionCause, memory_floor_bytes};
 use crate::task::TaskTraits;
-use crate::time::{MonoTime, TimeSpan};
+use crate::time::TimeSpan;
 
 /// A repeatable command with less work than this moves without waiting.
 const WORK_MIN: TimeSpan = TimeSpan::from_secs(5);
@@ -29,7 +29,7 @@ const COPY_WAIT_PERCENT: u64 = 25;
 /// The other lease of an attempt that has a copy.
 struct Rival<'a> {
     capacity: &'a Capacity,
-    /// `None` if its command is still short, or its holder has an older version.
+    /// `None` if its command is still short.
     note: Option<AttemptNote>,
 }
 
@@ -64,13 +64,11 @@ fn is_temporary(unmet: &UnmetRequirement) -> bool {
 }
 
 impl Scheduler {
-    /// Stops the attempts that are behind, that another device should run, that would time out wrongly, or whose memory
-    /// is needed.
+    /// Stops the attempts that are behind, that another device should run, or whose memory is needed.
     pub(super) fn give_way(&mut self) {
         for task in self.holder.runs.running() {
             self.join_race(task);
-            let would_time_out = self.timeout_with_suspensions(task).is_some_and(|at| self.env.now() >= at);
-            if self.is_behind(task) || self.moves_at_once(task) || would_time_out {
+            if self.is_behind(task) || self.moves_at_once(task) {
                 self.holder.stop(task, StopReason::Drained, &mut self.agenda);
             }
         }
@@ -87,19 +85,6 @@ impl Scheduler {
             self.holder.stop(task, StopReason::Drained, &mut self.agenda);
             self.holder.long_commands.next_give_way_at = now + REVIEW_EVERY + REVIEW_EVERY;
         }
-    }
-
-    /// When a command's suspensions and run time together reach its timeout, if a possible coordinator counts both.
-    pub(super) fn timeout_with_suspensions(&self, task: TaskId) -> Option<MonoTime> {
-        let run = self.holder.runs.get(task)?;
-        let was_suspended = run.suspended_for > TimeSpan::ZERO || self.holder.suspended.contains_key(&task);
-        if !was_suspended || !self.holder.is_at_work(task) {
-            return None;
-        }
-
-        let entry = self.store.get(task)?;
-        let mut coordinators = entry.replica_set().iter().chain([&run.by]).filter_map(|it| self.devices.get(*it));
-        coordinators.any(|record| counts_suspensions(&record.capacity)).then(|| run.started + entry.spec().timeout)
     }
 
     /// Whether an attempt is suspended for the device's owner or for another task.

@@ -161,25 +161,21 @@ impl Scheduler {
 
         let run = self.holder.runs.get(task)?;
         let becomes_long = run.command_started? + run.suspended_for + LONG_AFTER;
-        let times = [Some(becomes_long), self.lends_from(task), self.timeout_with_suspensions(task)];
-        times.into_iter().flatten().filter(|time| *time > now).min()
+        [Some(becomes_long), self.lends_from(task)].into_iter().flatten().filter(|time| *time > now).min()
     }
 
-    /// Reports suspensions as transfers to a peer that does not learn of them from the list; called with each beat.
-    /// Older versions, too, show such a report and do not count its time toward the timeout (rule 31c).
+    /// Reports the suspensions that do not fit into the list as transfers, whose time does not count toward the timeout
+    /// either (rule 31c). Called with each beat.
     pub(crate) fn send_unlisted_suspensions(&mut self, to: DeviceId) {
-        if self.holder.suspended.is_empty() || !suspends_commands(&self.devices.own().capacity) {
+        if self.holder.suspended.is_empty() || self.holder.long_commands.listed.len() < LISTED_MAX {
             return;
         }
-        let reads_list = self.devices.get(to).is_some_and(|record| suspends_commands(&record.capacity));
-        let is_list_full = self.holder.long_commands.listed.len() >= LISTED_MAX;
 
         for (task, run) in self.holder.runs.iter() {
-            let is_left_out = is_list_full && !self.holder.long_commands.listed.contains_key(&task);
             let may_coordinate = run.by == to || self.store.is_stored_by(task, to);
             if let Some(cause) = self.holder.suspension_cause(task)
                 && may_coordinate
-                && (is_left_out || !reads_list)
+                && !self.holder.long_commands.listed.contains_key(&task)
             {
                 // A report of a transfer that has a start time would mean that the command has ended, and is delivering
                 // its results. So the start time is left out.

@@ -28,8 +28,6 @@ pub(super) struct ReservationLedger {
     replicas: BTreeMap<TaskId, Reservation>,
     /// The replicas that lend their room to tasks (rule 33h).
     sleeping: BTreeSet<TaskId>,
-    /// The attempts that require their `min_memory_bytes`, but do not reserve it; see [`Scheduler::waive_memory`].
-    waived: BTreeSet<TaskId>,
     /// The attempts whose cores are free, because they wait for subtasks (rule 26d).
     without_cores: BTreeSet<TaskId>,
     /// The free memory at the last time when no memory was reserved, bytes.
@@ -46,7 +44,6 @@ pub(super) struct ReservationLedger {
 impl ReservationLedger {
     pub(super) fn add(&mut self, task: TaskId, spec: &TaskSpec, wanted: Reservation) {
         self.is_unpublished |= !wanted.is_empty();
-        let wanted = if self.waived.contains(&task) { Reservation { memory_bytes: 0, ..wanted } } else { wanted };
         if is_replica(spec) {
             self.replicas.insert(task, wanted);
         } else if !wanted.is_empty() {
@@ -57,7 +54,6 @@ impl ReservationLedger {
     pub(super) fn remove(&mut self, task: TaskId, now: MonoTime) {
         let Some(held) = self.tasks.remove(&task).or_else(|| self.replicas.remove(&task)) else { return };
         self.sleeping.remove(&task);
-        self.waived.remove(&task);
         self.without_cores.remove(&task);
         self.is_unpublished = true;
         if held.memory_bytes > 0 {
@@ -216,19 +212,6 @@ impl LeaseHolder {
 }
 
 impl Scheduler {
-    /// Gives back the memory that an attempt has reserved. This is for work that version 0.2.0 has stored: there,
-    /// `min_memory_bytes` only required free memory and reserved none (rule 26b). To be called for the attempt's
-    /// [`Effect::Start`](crate::Effect::Start); takes effect with the next input.
-    #[doc(hidden)]
-    pub fn waive_memory(&mut self, task: TaskId) {
-        let ledger = &mut self.holder.reserved;
-        if let Some(held) = ledger.tasks.get_mut(&task).or_else(|| ledger.replicas.get_mut(&task)) {
-            held.memory_bytes = 0;
-            ledger.waived.insert(task);
-            ledger.is_unpublished = true;
-        }
-    }
-
     /// Brings the reservations in this device's record up to date.
     pub(crate) fn publish_reservations(&mut self) {
         let ledger = &self.holder.reserved;

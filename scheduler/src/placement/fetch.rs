@@ -40,8 +40,7 @@ impl CostCurve {
 }
 
 /// Devices that a task prefers. The task carries a key for them in place of the key of a warm process, and they count
-/// as having that process. To an older coordinator, it is the key of a process that no device has, so the preference
-/// has no effect.
+/// as having that process.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum PreferredDevices<'a> {

@@ -41,7 +41,7 @@ impl RerunCause {
         matches!(self, Self::Kill | Self::SuspectedKill | Self::OutOfMemory | Self::SuspectedMemory)
     }
 
-    /// The fault that older versions see, which do not know causes. They give a task to the same device again only
+    /// The fault that is stored beside the cause, for a version that does not know the cause. It gives a task to the same device again only
     /// after a kill. A fallback has to run on the same device, and a suspended command may, so both are shown as a kill.
     #[must_use]
     pub const fn fault(self) -> DeviceFault {
@@ -372,7 +372,11 @@ mod tests {
         for cause in [RerunCause::Placeholder, RerunCause::Fallback, RerunCause::SuspectedMemory] {
             let mark = RerunMark::new(cause, away.into());
             let outcome = failed("{\"result\":1}").with_rerun_mark(&mark).with_memory_need(7);
-            assert_eq!(outcome.device_fault(), Some(cause.fault()), "older versions read only the fault");
+            assert_eq!(
+                outcome.device_fault(),
+                Some(cause.fault()),
+                "a version without this cause reads only the fault"
+            );
             assert_eq!([outcome.rerun_mark(), outcome.without_body().rerun_mark()], [Some(mark.clone()), Some(mark)]);
             assert_eq!(outcome.without_body().memory_need(), (cause == RerunCause::SuspectedMemory).then_some(7));
         }

@@ -347,7 +347,7 @@ impl TaskPurger<'_> {
 
         let own = rest.iter().flat_map(|(.., numbers)| numbers).filter(|(by, _)| *by == me);
         if self.purges.numbers.purge(me, own.map(|(_, number)| *number)) {
-            // An older version that opens this disk continues the saved series, which must not be below a purged one.
+            // The next start continues the saved series, which must not be below a purged one.
             self.save_clock();
             // Saved before the records are deleted, or their numbers might be given again.
             self.purges.save(me, self.disk);

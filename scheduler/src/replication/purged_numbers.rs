@@ -212,7 +212,7 @@ mod tests {
         }
         assert_eq!(acceptor.row(by), all[all.len() - SERIES_MAX..]);
         assert_eq!(peer.row(by), acceptor.row(by));
-        assert!(!peer.learn(by, &all[..INTERVALS_MAX]), "an older version forgets nothing, and that is no news");
+        assert!(!peer.learn(by, &all[..INTERVALS_MAX]), "an earlier set forgets nothing, and that is no news");
         assert!(!acceptor.purge(by, [1 << 32 | 1]), "a task that ends so late leaves a tombstone");
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
 //! Reads only the records on this device, and changes nothing.
 
-use super::moves::{MOVE_NOTE_PREFIX, MOVING_CAPABILITY, ReplicaMove, speed_class, total_score};
+use super::moves::{MOVE_NOTE_PREFIX, ReplicaMove, speed_class, total_score};
 use super::scaling::{self, ReplicaRange};
 use super::stage::is_ready_note;
 use super::{
@@ -156,19 +156,9 @@ pub(super) fn keepers(view: SchedulerView<'_>) -> impl Iterator<Item = DeviceId>
     online(view).filter(knows).map(|record| record.device).filter(stores)
 }
 
-/// Whether all online devices that keep services list this capability.
-pub(super) fn all_keepers_have(view: SchedulerView<'_>, capability: &str) -> bool {
-    let mut older = online(view).filter(|record| !record.capacity.permissions.contains(capability));
-    older.all(|record| keepers(view).all(|keeper| keeper != record.device))
-}
-
 /// Sorts the replicas of the newest revision so that the last one is the first to go (rule 33d). The replicas come sorted by
-/// readiness and number, which is the order that keepers before 0.7.0 use.
+/// readiness and number, which decides among equals.
 fn sort_by_device(view: SchedulerView<'_>, replicas: &mut [&ReplicaState<'_>], has_surplus: bool) {
-    if !all_keepers_have(view, MOVING_CAPABILITY) {
-        return;
-    }
-
     replicas.sort_by_key(|it| {
         let works = it.is_ready && it.stage != ReplicaStage::Died;
         // The speed comes first, because a fast device gets most connections, and they lower its score.
@@ -210,7 +200,7 @@ pub fn keeper_turn(view: SchedulerView<'_>) -> usize {
 pub fn lacking_devices(view: SchedulerView<'_>, tasks: impl Iterator<Item = TaskId>) -> Vec<(TaskId, DeviceId)> {
     let all: Vec<_> = keepers(view).collect();
     let first = all.iter().copied().max_by_key(|device| crate::replication::rendezvous(*device, TaskId::default()));
-    // The first one may have a version that passes on only services.
+    // An acceptor sends its own records to all, so that they do not depend on the first device.
     let is_accepted =
         |task| view.record(task).and_then(|it| it.resolve().submitted).is_some_and(|it| it.by == view.me());
     let is_concerned = |task, device| first == Some(view.me()) || first == Some(device) || is_accepted(task);

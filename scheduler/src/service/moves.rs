@@ -9,7 +9,7 @@
 //!
 //! If replica 1 fails, or lands on another Pi, the first Pi withdraws its note, and the keeper cancels the surplus replica.
 
-use super::keeper::{ReplicaState, all_keepers_have, online};
+use super::keeper::{ReplicaState, online};
 use super::listed_replicas;
 use super::stage::ReplicaStage;
 use crate::placement::{DeviceSpeeds, PPM, PlacementCandidate, score, unmet};
@@ -19,7 +19,7 @@ use crate::{Capacity, DeviceId, DeviceRecord, SchedulerView};
 use alloc::string::String;
 use core::fmt;
 
-/// The permission of a device whose keeper knows this rule.
+/// The permission that a device lists if it follows this rule.
 pub const MOVING_CAPABILITY: &str = "moving";
 /// The beginning of the name of the note with the [`ReplicaMove`] of a replica.
 pub const MOVE_NOTE_PREFIX: &str = "moving/";
@@ -111,7 +111,7 @@ pub fn wanted_move(
 ) -> Option<ReplicaMove> {
     let is_mine = own.holder.is_some_and(|holder| holder.device == view.me());
     let is_steady = all.iter().all(|it| it.id.revision == own.id.revision && !it.is_ending);
-    if !is_mine || !is_steady || volume_permission(own.spec).is_some() || !all_keepers_have(view, MOVING_CAPABILITY) {
+    if !is_mine || !is_steady || volume_permission(own.spec).is_some() {
         return None;
     }
 

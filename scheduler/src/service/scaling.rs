@@ -1,7 +1,7 @@
 //! Lets the number of replicas follow the load, within a range (rule 33k). Keeps no state: the replicas that exist are the
 //! number, and a step counts only after it has been wanted for a while.
 
-use super::keeper::{KeeperStep, ReplicaState, StoredService, all_keepers_have, online};
+use super::keeper::{KeeperStep, ReplicaState, StoredService, online};
 use super::{could_run, is_available, listed_replicas};
 use crate::{DeviceRecord, SchedulerView};
 
@@ -94,12 +94,6 @@ pub(super) fn step(
         is_free && view.members().may_serve(record.device) && could_run(last.spec, record)
     };
     let is_busy = replicas.iter().all(|it| it.is_ready && ReplicaLoad::Busy.is_of(it));
-    let grows = is_busy && replicas.len() < range.max && online(view).any(is_spare) && can_scale(view);
+    let grows = is_busy && replicas.len() < range.max && online(view).any(is_spare);
     grows.then_some(KeeperStep::Grow(task, free))
-}
-
-/// Whether no online device would cancel a further replica.
-#[must_use]
-pub fn can_scale(view: SchedulerView<'_>) -> bool {
-    all_keepers_have(view, SCALING_CAPABILITY)
 }

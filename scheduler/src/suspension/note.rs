@@ -1,4 +1,4 @@
-//! The notes in which a device's record lists its long commands. Older versions pass them on unread.
+//! The notes in which a device's record lists its long commands.
 
 use crate::device::Capacity;
 use crate::id::{Epoch, TaskId};
@@ -43,8 +43,7 @@ pub struct AttemptNote {
     pub cause: Option<SuspensionCause>,
     /// Its lease.
     pub epoch: Epoch,
-    /// The start of this suspension by the holder's clock, milliseconds since 1970. While it runs, the start of the command;
-    /// 0 from a holder before 0.7.0.
+    /// The start of this suspension by the holder's clock, milliseconds since 1970. While it runs, the start of the command.
     pub since_wall_ms: u64,
     /// The length of its earlier suspensions.
     pub suspended_for: TimeSpan,

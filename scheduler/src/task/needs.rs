@@ -75,7 +75,7 @@ mod tests {
             assert_eq!(granted(some, path), expected, "{path}");
         }
         assert!(granted(Some(&["/"]), "/etc") && !granted(Some(&[]), "/etc"));
-        assert!(granted(None, "/etc"), "an older version does not say what it grants");
+        assert!(granted(None, "/etc"), "a device with many grants does not list them");
         assert!(TaskNeeds::default().are_granted(&Capacity { paths: Some([].into()), ..Capacity::default() }));
     }
 

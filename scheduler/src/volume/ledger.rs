@@ -209,7 +209,7 @@ pub struct VolumeLedger {
     pub(super) command: u64,
     /// The volumes of this name that were removed, by [`HomeNote::born`].
     pub(super) removed: BTreeSet<u64>,
-    /// See [`RemovalNote`]; 0.3.0 writes none.
+    /// See [`RemovalNote`].
     pub(super) removal_notes: BTreeMap<u64, RemovalNote>,
     /// The facts of each device that has been the home, after a count of their changes.
     pub(super) split_facts: BTreeMap<DeviceId, (u64, SplitFacts)>,
@@ -220,7 +220,7 @@ impl VolumeLedger {
     pub(super) fn unite(&mut self, other: Self) {
         self.removed.extend(other.removed);
         self.removal_notes.extend(other.removal_notes);
-        // The own note stays if both are equal: 0.3.0 passes on only the fields that it knows.
+        // The own note stays if both are equal, because the other one may lack fields.
         let notes = other.note.into_iter().chain(self.note.take());
         self.note = notes.filter(|note| !self.removed.contains(&note.born)).max_by_key(HomeNote::rank);
         if other.settings.stamp > self.settings.stamp {

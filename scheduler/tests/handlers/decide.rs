@@ -40,7 +40,7 @@ fn the_granter_of_the_lease_commits_the_end() {
     );
 }
 
-/// The peer is of an older version, which takes the lowest success in every round.
+/// The peer takes the lowest success in every round.
 #[test]
 fn a_newer_attempt_replaces_the_result_of_an_older_one() {
     let mut core = Core::with_peer();

@@ -71,7 +71,6 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
     require!(world, a_device_runs_one_replica_of_a_revision, start, started);
-    require!(world, an_older_device_gets_a_task_last, start, started);
     require!(world, one_attempt_has_a_volume, start, started);
     require!(world, a_task_goes_to_its_data, start, started);
     require!(world, a_task_goes_to_the_fastest_idle_device, start, started);

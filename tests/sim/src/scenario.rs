@@ -58,9 +58,9 @@ pub struct MachineSetup {
     /// It runs on battery at the beginning.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub battery: bool,
-    /// It runs a version that stores schedules and submits nothing.
+    /// It stores schedules and services, but acts on none, like a device that does not know a schedule's time zone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub older: bool,
+    pub is_passive: bool,
     /// Seconds by which its time zone data put the clock ahead of that of other devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_ahead_s: Option<i32>,
@@ -70,12 +70,9 @@ pub struct MachineSetup {
     /// Its sandbox keeps commands from side effects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confines: bool,
-    /// It follows rules 27d to 27f. Other devices stand for older versions.
+    /// It follows rules 27d to 27f. In a scenario, all devices do, or none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspends: bool,
-    /// It stands for version 0.1.0, which cannot be told of a suspension.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub counts_suspensions: bool,
     /// Its owner has set no number of tasks, so its long commands share their slots.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_default_slots: bool,

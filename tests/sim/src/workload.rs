@@ -323,19 +323,6 @@ pub fn is_bulk_command(spec: &TaskSpec) -> bool {
     spec.task_type == COMMAND && spec.submitter.is_none()
 }
 
-/// The submitter of work that a release without reservations has stored.
-pub const OLD_RELEASE: &str = "old release";
-
-/// The permission without which a device would run a task in another way (rule 23a). A submitter of that name stands for
-/// such a command. In a run with one, only the last device has the permission.
-#[must_use]
-pub fn preferred_permission(spec: &TaskSpec, _payload: &[u8]) -> Option<&'static str> {
-    (spec.submitter.as_deref() == Some(UPDATED)).then_some(UPDATED)
-}
-
-/// See [`preferred_permission`].
-pub const UPDATED: &str = "updated";
-
 /// See [`TaskScript::slow_on`].
 pub const SLOWER: TrueMicros = 100;
 

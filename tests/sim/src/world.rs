@@ -177,8 +177,8 @@ pub struct SimWorld {
     pub service: SimService,
     /// The memory of the catalog.
     pub catalog: SimCatalog,
-    /// For each device, whether it runs a version that stores schedules and submits nothing.
-    pub older: Vec<bool>,
+    /// For each device, its [`crate::scenario::MachineSetup::is_passive`].
+    pub passive: Vec<bool>,
     /// For each device, its [`crate::scenario::MachineSetup::zone_ahead_s`].
     pub zones_ahead_s: Vec<Option<i32>>,
     /// The membership of a certified cluster.
@@ -286,7 +286,7 @@ impl SimWorld {
             clerks: vec![SimScheduleRunner::default(); n],
             service: SimService::default(),
             catalog: SimCatalog::default(),
-            older: vec![false; n],
+            passive: vec![false; n],
             zones_ahead_s: vec![None; n],
             certified: CertifiedCluster::default(),
             plan,
@@ -312,10 +312,6 @@ impl SimWorld {
             for device in &mut self.devices {
                 device.capacity.permissions.insert(lanes.to_owned());
             }
-        }
-        let preferred = self.scripts.iter().find_map(|script| crate::workload::preferred_permission(&script.spec, &[]));
-        if let Some(last) = self.devices.last_mut() {
-            last.capacity.permissions.extend(preferred.map(str::to_owned));
         }
         let mut index = 0;
         while index < self.scripts.len() {
@@ -437,7 +433,6 @@ fn new_device(id: DeviceId, known: &[ClusterMember], clock: DeviceClock, rng: &m
         disk: SimDisk::new(known),
         executor: SimExecutor::default(),
         clock,
-        counts_suspensions: false,
         joined: false,
         host_up: true,
         asleep_since: None,

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::LockedPackage;
 
-/// Begins the entry of `Env` that has the image's `User`. With a field of its own, 0.5.0 would compute another digest
-/// for the lock's section. No release passes this variable to a command.
+/// Begins the entry of `Env` that has the image's `User`. Stored locks have it there, and their digests cover it. No
+/// command gets this variable.
 const USER_ENTRY: &str = "RC_IMAGE_USER=";
 
 /// An image for one architecture.

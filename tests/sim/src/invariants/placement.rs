@@ -10,7 +10,6 @@ pub mod a_missing_program_fails_no_task_that_another_device_can_run;
 pub mod a_task_goes_to_its_data;
 pub mod a_task_goes_to_the_fastest_idle_device;
 pub mod a_task_is_placed_by_current_readings;
-pub mod an_older_device_gets_a_task_last;
 pub mod an_outdated_handler_eats_no_job;
 pub mod an_overloaded_device_starts_nothing;
 pub mod no_lease_waits_for_a_replica;

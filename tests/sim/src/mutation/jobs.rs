@@ -25,14 +25,6 @@ mutations! {
         "reservation.rs": "let sum = if is_asleep {" => "let sum = if !MUTANT && is_asleep {";
     }
 
-    "the work of an old release reserves memory" breaks "26b" in Scene("an-old-service") => {
-        "holder/reserved.rs": "held.memory_bytes = 0;" => "held.memory_bytes *= u64::from(MUTANT);";
-    }
-
-    "an older device is as good as any" breaks "23a" in Scene("older-devices") => {
-        "coordinator/faults.rs": "add(self.needs.preferred." => "add(!MUTANT && self.needs.preferred.";
-    }
-
     "a lack of memory counts like any kill" breaks "24g" in Scene("a-hungry-job") => {
         "holder/run.rs": "outcome.is_out_of_memory()" => "!MUTANT && outcome.is_out_of_memory()";
     }

@@ -12,7 +12,7 @@ mutations! {
         "schedule.rs": "self.turn.min(TURN_MAX) as u64 * each_ms;" => "self.turn.min(TURN_MAX) as u64 * if MUTANT { TURN_MS << 20 } else { each_ms };";
     }
 
-    "a turn may come after the next due time" breaks "32" in Scene("a-schedule-among-older") => {
+    "a turn may come after the next due time" breaks "32" in Scene("a-schedule-that-one-can-read") => {
         "schedule.rs": "TURN_MS.min(half_ms / TURN_MAX as u64);" => "if MUTANT { TURN_MS } else { TURN_MS.min(half_ms / TURN_MAX as u64) };";
     }
 

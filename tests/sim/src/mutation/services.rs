@@ -26,7 +26,7 @@ mutations! {
     }
 
     "the replica with the highest number goes first" breaks "33d" in Scene("service-moves") => {
-        "service/keeper.rs": "if !all_keepers_have(view, MOVING_CAPABILITY) {" => "if MUTANT || !all_keepers_have(view, MOVING_CAPABILITY) {";
+        "service/keeper.rs": "Reverse((works, it.is_ready, speed, score))" => "(!MUTANT).then_some(Reverse((works, it.is_ready, speed, score)))";
     }
 
     "an update counts the numbers of removed replicas" breaks "33e" in Scene("service-range-update") => {

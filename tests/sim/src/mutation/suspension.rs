@@ -36,10 +36,6 @@ mutations! {
         "coordinator/suspended.rs": "entry.note_suspension(&note, self.env.now());" => "if !MUTANT { entry.note_suspension(&note, self.env.now()); }";
     }
 
-    "an older coordinator is not told of a suspension" breaks "27d" in Scene("past-the-timeout") => {
-        "holder/long_commands.rs": "!reads_list" => "!MUTANT && !reads_list";
-    }
-
     "a suspension counts as run time" breaks "27d" in Scene("rests-and-loans") => {
         "holder/suspend.rs": "run.suspended_for = run.suspended_for + length;" => "if !MUTANT { run.suspended_for = run.suspended_for + length; }";
     }
@@ -50,18 +46,6 @@ mutations! {
 
     "a coordinator does not wait for the list after a split" breaks "27d" in Scene("resting-in-a-split") => {
         "coordinator/suspended.rs": "reunited > MonoTime(0)" => "!MUTANT && reunited > MonoTime(0)";
-    }
-
-    "a command waits until a coordinator of 0.1.0 times it out" breaks "27e" in Scene("resting-under-0.1") => {
-        "holder/give_way.rs": "|| would_time_out" => "|| !MUTANT && would_time_out";
-    }
-
-    "a resumed command is not reviewed at its timeout" breaks "27e" in Scene("resting-under-0.1") => {
-        "holder/long_commands.rs": "self.timeout_with_suspensions(task)" => "self.timeout_with_suspensions(task).filter(|_| !MUTANT)";
-    }
-
-    "a suspended command gives way at its timeout under any coordinator" breaks "27e" in Scene("a-long-rest") => {
-        "holder/give_way.rs": "counts_suspensions(&record.capacity)" => "MUTANT || counts_suspensions(&record.capacity)";
     }
 
     "a suspended command gets no copy" breaks "27e" in Scene("resting-for-good") => {

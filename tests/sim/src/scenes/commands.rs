@@ -96,7 +96,7 @@ impl CommandScene {
     }
 }
 
-/// Jobs and single tasks of all kinds meet rests, an older device, and one fault.
+/// Jobs and single tasks of all kinds meet rests and one fault.
 pub(super) fn of_all_kinds(seed: u64) -> Scenario {
     use FaultClass::{CrashOne, Owners, Partition, Suspend};
     let class = [Owners, Suspend, Owners, Partition, Owners, CrashOne][seed as usize % 6];
@@ -104,7 +104,6 @@ pub(super) fn of_all_kinds(seed: u64) -> Scenario {
     let mut rng = scene.rng.fork();
     scene.scenario.seconds = 150;
     scene.scenario.devices[2].speed_permille = Some(2_000);
-    scene.scenario.devices[rng.index(4)].suspends = rng.chance(500_000);
 
     for _ in 0..rng.between(2, 10) {
         scene.of_job(1, 1, rng.between(20, 90));

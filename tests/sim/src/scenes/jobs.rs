@@ -7,7 +7,7 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{
-    AttemptPattern, COMMAND, HolderBlame, LARGE_OF_MAP, OF_MAP, PHOTO, RejectingVersions, TaskScript, UPDATED,
+    AttemptPattern, COMMAND, HolderBlame, LARGE_OF_MAP, OF_MAP, PHOTO, RejectingVersions, TaskScript,
 };
 use rc_scheduler::reservation::CORES_FIELD;
 use rc_scheduler::{OutsideGrant, RerunCause, TaskSpec};
@@ -351,17 +351,5 @@ pub(super) fn map_beside_a_busy_card(seed: u64) -> Scenario {
     let mut scenario = busy_card(seed);
     scenario.scripts.values_mut().for_each(|script| script.spec.extra = OF_MAP.into());
     scenario.told_by = Some(BEGIN + 2_900 * MS);
-    scenario
-}
-
-/// Only the last device runs the commands as they are meant, and some of them are too large for it.
-pub(super) fn older_devices(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = job(seed, 3, 2, 12);
-    scenario.devices.iter_mut().zip([8, 8, 2]).for_each(|(device, free)| device.free_bytes = Some(free * GIB));
-    for script in scenario.scripts.values_mut() {
-        script.spec.submitter = Some(UPDATED.to_owned());
-        script.spec.requirements.min_memory_bytes = rng.pick(&[None, None, Some(GIB), Some(3 * GIB)]);
-    }
-    scenario.told_by = Some(BEGIN + 15 * SECOND);
     scenario
 }

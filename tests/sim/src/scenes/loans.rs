@@ -21,10 +21,9 @@ fn add_small_tasks(scene: &mut CommandScene) {
     }
 }
 
-/// A `map` fills two devices and an older one, and may overload them.
+/// A `map` fills three devices, and may overload two of them.
 pub(super) fn behind_a_map(seed: u64) -> Scenario {
     let mut scene = CommandScene::new(seed, FaultClass::Owners, &[2, 3, 2]);
-    scene.scenario.devices[2].suspends = false;
     for _ in 0..9 {
         scene.of_job(1, 1, 50);
     }

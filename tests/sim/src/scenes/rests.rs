@@ -4,7 +4,6 @@ use super::commands::{CommandScene, time_of};
 use crate::class::FaultClass;
 use crate::fault::InjectedFault;
 use crate::scenario::Scenario;
-use rc_scheduler::TimeSpan;
 
 /// The device on which the commands start.
 const PHONE: usize = 0;
@@ -19,11 +18,9 @@ fn phone_first(seed: u64, class: FaultClass, others_from: [u64; 2]) -> CommandSc
     scene
 }
 
-/// The only working device rests for longer than the timeout, and may have one slot afterwards. The coordinator may be
-/// older.
+/// The only working device rests for longer than the timeout, and may have one slot afterwards.
 pub(super) fn a_long_rest(seed: u64) -> Scenario {
     let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, NEVER]);
-    scene.scenario.devices[2].suspends = false;
     scene.exec(1, 30);
     scene.command(2, 30);
 
@@ -71,7 +68,6 @@ fn add_connected_commands(scene: &mut CommandScene) {
 /// Another device begins to work after the timeout would have passed. Only the holder may end its commands then.
 pub(super) fn past_the_timeout(seed: u64) -> Scenario {
     let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, 80]);
-    scene.scenario.devices[2].suspends = scene.rng.chance(500_000);
     scene.exec(1, 12);
     scene.exec(1, 12);
 
@@ -80,20 +76,6 @@ pub(super) fn past_the_timeout(seed: u64) -> Scenario {
     scene.fault(8, InjectedFault::GossipLoss(1_000_000));
     scene.fault(80, InjectedFault::GossipLoss(0));
     scene.ended_by(110)
-}
-
-/// The coordinator has version 0.1.0. The rest is short and the timeout is far, or the rest ends before or after the timeout.
-pub(super) fn under_the_first_release(seed: u64) -> Scenario {
-    let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, NEVER]);
-    for device in &mut scene.scenario.devices[1..] {
-        (device.suspends, device.counts_suspensions) = (false, true);
-    }
-    scene.acceptor = 1;
-
-    let (timeout, rest_ends) = [(100, 20), (61, 55), (61, 110)][seed as usize % 3];
-    scene.exec(1, 60).spec.timeout = TimeSpan::from_secs(timeout);
-    scene.rest(PHONE, 8..rest_ends);
-    scene.ended_by(175)
 }
 
 /// The phone rests for good. A young command moves at once, an older one gets a copy, and one with a grant waits first.

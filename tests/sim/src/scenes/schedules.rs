@@ -74,15 +74,15 @@ pub(super) fn a_schedule_and_no_device(seed: u64) -> Scenario {
     scenario
 }
 
-/// Due times follow each other closely, and only one device has a version that acts on them.
-pub(super) fn a_schedule_among_older(seed: u64) -> Scenario {
+/// Due times follow each other closely, and only one device knows their time zone.
+pub(super) fn a_schedule_that_one_can_read(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = stage(seed, FaultClass::None, 3 + seed as usize % 5, 130);
     due_times(&mut scenario, &mut rng);
     let every = rng.between(10, 30) * SECOND;
     for (run, due) in (0..).zip(scenario.scripts.values_mut().filter_map(|script| script.due.as_mut())) {
         *due = 30 * SECOND + run * every;
     }
-    scenario.devices.iter_mut().skip(1).for_each(|device| device.older = true);
+    scenario.devices.iter_mut().skip(1).for_each(|device| device.is_passive = true);
     scenario
 }
 

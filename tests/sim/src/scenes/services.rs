@@ -7,7 +7,7 @@ use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::invariants::each_side_runs_the_count_of_the_newest_revision::SETTLES_WITHIN;
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{AttemptPattern, COMMAND, OLD_RELEASE, ServiceRole, TaskScript};
+use crate::workload::{AttemptPattern, COMMAND, ServiceRole, TaskScript};
 use rc_scheduler::service::{BESIDE_CAPABILITY, DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
 use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
@@ -178,10 +178,10 @@ pub(super) fn one_device_cannot_update(seed: u64) -> Scenario {
     scenario
 }
 
-/// The service grows beyond the devices, shrinks, and is removed. One device has a version without services.
+/// The service grows beyond the devices, shrinks, and is removed. One device takes no part in services.
 pub(super) fn scaling(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::Gossip, 4, 2, 4);
-    scenario.devices[3].older = true;
+    scenario.devices[3].is_passive = true;
     for (number, replicas) in [(1, 5), (2, 1)] {
         define(&mut scenario, step(number), rng.index(3), 1, replicas);
     }
@@ -295,20 +295,6 @@ pub(super) fn sharing_memory(seed: u64) -> Scenario {
         }
     }
     define(&mut scenario, step(1), 0, 2, 1);
-    scenario
-}
-
-/// The only device has a service of an old release that requires most of its memory. A task needs as much.
-pub(super) fn of_an_old_release(seed: u64) -> Scenario {
-    const MOST: Option<u64> = Some(1_200 << 20);
-    let (mut scenario, _) = service(seed, FaultClass::None, 1, 1, 2);
-    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
-        (script.spec.requirements.min_memory_bytes, script.spec.submitter) = (MOST, Some(OLD_RELEASE.to_owned()));
-    }
-
-    let mut task = TaskScript { at: step(1), length: SECOND, ..TaskScript::default() };
-    (task.spec.task_type, task.spec.requirements.min_memory_bytes) = ("sleep".to_owned(), MOST);
-    scenario.scripts.insert(scenario.scripts.len(), task);
     scenario
 }
 

@@ -59,8 +59,6 @@ pub struct SimDevice {
     pub config: SchedulerConfig,
     /// Its capacity.
     pub capacity: Capacity,
-    /// It stands for version 0.1.0, which cannot be told of a suspension.
-    pub counts_suspensions: bool,
     /// A fixed CPU load in parts per million; `None`: the load follows from its attempts.
     pub load: Option<u32>,
     /// Recent measurements of its CPU load.

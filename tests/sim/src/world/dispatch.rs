@@ -55,11 +55,7 @@ impl SimWorld {
     }
 
     /// Gives an input to a scheduler and carries out the resulting effects.
-    pub(crate) fn feed(&mut self, device: usize, mut input: SchedulerInput) {
-        if self.devices[device].ignores(&input) {
-            return;
-        }
-        self.devices[device].hide_unknown_notes(&mut input);
+    pub(crate) fn feed(&mut self, device: usize, input: SchedulerInput) {
         let now = self.devices[device].clock.read(self.now);
         let names = &self.names;
         let Some(core) = self.devices[device].core.as_mut() else {

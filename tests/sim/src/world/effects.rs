@@ -46,13 +46,7 @@ impl SimWorld {
                 _ => self.fail("messages_go_to_members", format!("d{device} sends to {to}")),
             },
             Effect::Gossip(record) => self.gossip(device, record),
-            Effect::Start(start) => {
-                let is_old = start.spec.submitter.as_deref() == Some(crate::workload::OLD_RELEASE);
-                if let Some(core) = self.devices[device].core.as_mut().filter(|_| is_old) {
-                    core.waive_memory(start.task);
-                }
-                self.start(device, start);
-            }
+            Effect::Start(start) => self.start(device, start),
             Effect::Stop { task, epoch, why } => {
                 invariants::stopped(self, device, task, epoch, why);
                 let epoch = self.devices[device].executor.lease_of(task, epoch);

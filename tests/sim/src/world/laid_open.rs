@@ -46,16 +46,10 @@ impl SimWorld {
             }
             let blamed = scenario.scripts.values().filter(|script| script.blames.is_some() || script.trouble.is_some());
             device.capacity.permissions.extend(blamed.flat_map(|script| script.spec.required_permissions.clone()));
-            device.counts_suspensions = machine.counts_suspensions;
             if machine.suspends {
                 device.capacity.permissions.insert(SUSPENSION_CAPABILITY.to_owned());
-            }
-            if scenario.devices.iter().any(|machine| machine.suspends) {
                 let required = scenario.scripts.values().flat_map(|script| script.spec.required_permissions.clone());
                 device.capacity.permissions.extend(required);
-                if !machine.counts_suspensions {
-                    device.capacity.permissions.insert(rc_scheduler::Capacity::DATA_CAPABILITY.to_owned());
-                }
             }
             if machine.has_default_slots {
                 device.capacity.notes.insert(rc_scheduler::DEFAULT_SLOTS_NOTE.to_owned(), String::new());
@@ -71,7 +65,7 @@ impl SimWorld {
             }
             device.capacity.tags.extend(machine.gpus.iter().map(|maker| format!("gpu:{maker}")));
         }
-        world.older = scenario.devices.iter().map(|machine| machine.older).collect();
+        world.passive = scenario.devices.iter().map(|machine| machine.is_passive).collect();
         world.zones_ahead_s = scenario.devices.iter().map(|machine| machine.zone_ahead_s).collect();
         let [net, disk, exec, order, clients] = scenario.dice.clone();
         world.dice = RandomStreams { net, disk, exec, order, clients };
@@ -94,19 +88,18 @@ impl SimWorld {
         let devices = self
             .devices
             .iter()
-            .zip(self.older.iter().zip(&self.zones_ahead_s))
-            .map(|(device, (older, zone_ahead_s))| MachineSetup {
+            .zip(self.passive.iter().zip(&self.zones_ahead_s))
+            .map(|(device, (is_passive, zone_ahead_s))| MachineSetup {
                 id: ReadableId(device.id),
                 clock: device.clock,
                 slots: device.capacity.max_concurrent_tasks,
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),
                 battery: !device.capacity.mains,
-                older: *older,
+                is_passive: *is_passive,
                 zone_ahead_s: *zone_ahead_s,
                 speed_permille: device.capacity.speed_permille,
                 confines: !device.capacity.enforces.is_empty(),
                 suspends: device.suspends(),
-                counts_suspensions: device.counts_suspensions,
                 gpus: device.capacity.gpus.clone(),
                 has_default_slots: !device.capacity.has_task_limit(),
                 watches_cpu: false,

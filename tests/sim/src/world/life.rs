@@ -34,7 +34,6 @@ impl SimWorld {
             Ok(core) => {
                 let core = self.devices[device].core.insert(core);
                 core.recognise_bulk_commands_with(crate::workload::is_bulk_command);
-                core.read_preferences_with(crate::workload::preferred_permission);
                 core.read_data_with(crate::workload::warm_reader());
             }
             Err(error) => {

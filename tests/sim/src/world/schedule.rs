@@ -43,7 +43,7 @@ impl SimWorld {
     /// Starts the clerk of a device that has just booted.
     pub(crate) fn employ_clerk(&mut self, device: usize) {
         self.clerks[device] = SimScheduleRunner::default();
-        if !self.older[device]
+        if !self.passive[device]
             && (self.has_service() || self.has_catalog() || self.scripts.iter().any(|script| script.due.is_some()))
         {
             let life = self.devices[device].life;

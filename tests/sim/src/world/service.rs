@@ -199,7 +199,7 @@ impl SimWorld {
 
     /// Brings the part of a device's capacity that is about services up to date. Returns whether it has changed.
     pub(crate) fn list_replicas(&mut self, device: usize) -> bool {
-        if !(self.has_service() || self.has_catalog()) || self.older[device] {
+        if !(self.has_service() || self.has_catalog()) || self.passive[device] {
             return false;
         }
         let mut has = self.devices[device].capacity.clone();

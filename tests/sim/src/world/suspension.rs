@@ -4,7 +4,7 @@ use super::{AttemptStage, SimAttempt, SimDevice, SimWorld};
 use crate::clock::TrueMicros;
 use crate::oracle::ObservedWork;
 use rc_scheduler::suspension::{RESTING_NOTE, SUSPENSION_CAPABILITY};
-use rc_scheduler::{Blocked, Epoch, PeerMessage, SchedulerInput, StopReason, TaskId, TaskSpec};
+use rc_scheduler::{Blocked, Epoch, StopReason, TaskId, TaskSpec};
 
 /// The true state of an attempt that is not being stopped.
 #[derive(Clone, Copy)]
@@ -41,26 +41,10 @@ impl SimDevice {
         self.capacity.notes.remove(RESTING_NOTE);
         self.capacity.blocked_until_wall_ms.clear();
     }
-
-    /// Whether an input reports a suspension as a transfer, and this device would not understand that.
-    pub(super) fn ignores(&self, input: &SchedulerInput) -> bool {
-        let SchedulerInput::Message { message: PeerMessage::Live(report), .. } = input else { return false };
-        self.counts_suspensions && report.started_wall_ms.is_none()
-    }
-
-    /// Removes the list of long commands from a record for an older device, which would not read it.
-    pub(super) fn hide_unknown_notes(&self, input: &mut SchedulerInput) {
-        if let SchedulerInput::Device(record) | SchedulerInput::Message { message: PeerMessage::Record(record), .. } =
-            input
-            && !self.suspends()
-        {
-            record.capacity.notes.retain(|key, _| !key.starts_with("run/"));
-        }
-    }
 }
 
 impl SimWorld {
-    /// Begins a rest. An older device stops its attempts instead, and a reclaimed one stays so.
+    /// Begins a rest. A device that does not suspend stops its attempts instead, and a reclaimed one stays so.
     pub(super) fn rest(&mut self, device: usize, until: Option<TrueMicros>) {
         let it = &mut self.devices[device];
         if !it.suspends() || it.reclaimed.is_some() {

@@ -1,10 +1,9 @@
 //! A device keeps no lease that could start only after a replica has ended, because all other leases would wait, too.
-//! No task waits for a device on which only replicas run that sleep or reserve nothing. Sleeping ones wake when they have
-//! room again.
+//! No task waits for a device on which only sleeping replicas run. They wake when they have room again.
 
 use crate::clock::{SECOND, TrueMicros};
 use crate::invariants::CheckResult;
-use crate::workload::{OLD_RELEASE, ServiceRole};
+use crate::workload::ServiceRole;
 use crate::world::SimWorld;
 use rc_scheduler::service::is_replica;
 
@@ -22,8 +21,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         }
 
         let runs = || it.executor.runs.values();
-        let is_old = |script: usize| world.scripts[script].spec.submitter.as_deref() == Some(OLD_RELEASE);
-        if running > 0 && runs().all(|run| world.is_asleep(device, run) || is_old(run.script)) {
+        if running > 0 && runs().all(|run| world.is_asleep(device, run)) {
             let is_open = |task| view.record(task).is_some_and(|record| record.resolve().lease.is_none());
             let is_late = |script: usize| world.now > world.scripts[script].at + START_TIME_MAX;
             let mut tasks = world.tasks.iter().filter(|(script, _)| world.scripts[**script].in_service.is_none());

@@ -3,7 +3,6 @@
 
 use crate::invariants::CheckResult;
 use crate::scenes::replica;
-use crate::workload::OLD_RELEASE;
 use crate::world::{SimAttempt, SimWorld};
 use rc_scheduler::reservation::{Reservation, ReservationNote, has_room_without};
 use rc_scheduler::service::{is_replica, listed_replicas, sleeping_replicas};
@@ -48,7 +47,6 @@ fn check_stop(
         // A sleeping replica lends its room to a task, but not to another replica.
         let in_the_way = Vec::from_iter(staying.iter().filter(|run| is_replica(&work) || !sleeps(run)));
         let reserving = in_the_way.iter().map(|run| spec_of(run));
-        let reserving = reserving.filter(|spec| spec.submitter.as_deref() != Some(OLD_RELEASE));
         let taken: u64 = reserving.filter_map(|spec| spec.requirements.min_memory_bytes).sum();
 
         for wanted in (1..=MEMORY_PARTS).map(|parts| budget / MEMORY_PARTS * parts) {

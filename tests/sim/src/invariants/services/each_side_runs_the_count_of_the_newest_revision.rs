@@ -15,7 +15,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
     if world.now < world.service.changes.1 + SETTLES_WITHIN || world.has_replica_range() {
         return Ok(());
     }
-    let awake = || (0..world.n()).filter(|device| world.devices[*device].is_awake() && !world.older[*device]);
+    let awake = || (0..world.n()).filter(|device| world.devices[*device].is_awake() && !world.passive[*device]);
     let works = |revision| {
         let mut scripts =
             world.scripts.iter().filter(|it| ReplicaId::of(&it.spec).is_some_and(|id| id.revision == revision));

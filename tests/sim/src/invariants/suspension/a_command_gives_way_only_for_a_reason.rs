@@ -1,5 +1,5 @@
-//! A holder gives up the work of a command only for a pause, for memory, for a rival with more work, before a device of
-//! 0.1.0 would time it out, or after a wait as long as that work (rules 27d, 27e).
+//! A holder gives up the work of a command only for a pause, for memory, for a rival with more work, or after a wait
+//! as long as that work (rules 27d, 27e).
 
 use super::a_resting_device_runs_nothing::stays;
 use crate::class::FaultClass;
@@ -26,20 +26,10 @@ pub fn check(world: &SimWorld, device: usize, task: TaskId, epoch: Epoch, why: S
         return Ok(());
     }
 
-    if would_time_out(world, &attempt) {
-        return Ok(());
-    }
-
     match objection(world, &attempt) {
         Some(text) => Err(format!("d{device} gives up {} after {} µs, but {text}", world.names.t(task), attempt.ran)),
         None => Ok(()),
     }
-}
-
-fn would_time_out(world: &SimWorld, attempt: &AttemptProgress<'_>) -> bool {
-    world.devices.iter().any(|device| device.counts_suspensions)
-        && attempt.run.suspended_at.is_some()
-        && world.now - attempt.run.started + NEWS_WITHIN >= attempt.spec.timeout.0
 }
 
 fn objection(world: &SimWorld, attempt: &AttemptProgress<'_>) -> Option<&'static str> {
