@@ -96,14 +96,12 @@ fn run_times_correct_a_wrong_speed() {
 }
 
 #[test]
-fn an_older_version_gets_no_copy_and_a_sensor_rules_it_out() {
-    let copies = |change: fn(&mut GridMachine, &mut GridJob)| {
+fn a_task_that_needs_a_sensor_gets_no_copy() {
+    let copies = |change: fn(&mut GridJob)| {
         let mut machines = desktop_and_pi(4);
-        // The median, which a device without a speed counts as, is that of these.
-        machines.extend([2, 3].map(|device| GridMachine::equal(device, 0).speed(4_000).measured()));
         machines.iter_mut().for_each(|machine| machine.capacity.sensors = Some(["camera".to_owned()].into()));
         let mut long = GridJob::command(40 * SECOND);
-        change(&mut machines[0], &mut long);
+        change(&mut long);
         machines[0].capacity.max_concurrent_tasks = 0;
         let mut grid = met(machines);
         grid.submit_all(1, &[long]);
@@ -114,7 +112,6 @@ fn an_older_version_gets_no_copy_and_a_sensor_rules_it_out() {
         grid.until_ended(13, grid.now + 600 * SECOND).unwrap();
         grid.ran.len() - 13
     };
-    assert_eq!(copies(|_, _| ()), 1);
-    assert_eq!(copies(|desktop, _| desktop.capacity.speed_permille = None), 0);
-    assert_eq!(copies(|_, job| job.spec.requirements.requires_sensors = ["camera".to_owned()].into()), 0);
+    assert_eq!(copies(|_| ()), 1);
+    assert_eq!(copies(|job| job.spec.requirements.requires_sensors = ["camera".to_owned()].into()), 0);
 }

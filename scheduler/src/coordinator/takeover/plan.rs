@@ -232,11 +232,7 @@ impl<'a> DeviceChooser<'a> {
             return may_redo(self.env, entry, there, capacity);
         }
 
-        // A device that advertises no speed runs an older version, which does not know backups.
-        may_run_twice_on(self.env, entry, there)
-            && may_run_twice_on(self.env, entry, capacity)
-            && capacity.mains
-            && capacity.speed_permille.is_some()
+        may_run_twice_on(self.env, entry, there) && may_run_twice_on(self.env, entry, capacity) && capacity.mains
     }
 
     /// The work that is wasted if a backup on `to` overtakes a holder that is slow, or behind a slow link. `None` if the
@@ -316,7 +312,7 @@ impl<'a> DeviceChooser<'a> {
     }
 }
 
-/// Whether a device has declined a copy of the task, as older versions do for tasks of Python's executor.
+/// Whether a device has declined a copy of the task.
 fn has_declined(entry: &RecordEntry, device: DeviceId) -> bool {
     let declined = LeaseEnd::Released(ReleaseReason::Superseded);
     copies_of(entry).any(|copy| copy.to == device && entry.record().close_of(copy) == Some(&declined))
