@@ -55,6 +55,8 @@ macro_rules! releases {
 }
 
 releases! {
+    of_0_5_0: "0.5.0",
+    of_0_6_0: "0.6.0",
     of_0_7_0: "0.7.0",
 }
 
