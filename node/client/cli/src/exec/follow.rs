@@ -22,9 +22,10 @@ use rc_node_client::deliver::{OutputFiles, SentInputs, WaitingResults, failure_h
 use rc_node_client::prepare::folder_origin;
 use rc_node_model::api::ResultView;
 use rc_node_model::command::payload::CommandPayload;
+use rc_node_model::reasons::ReasonKind;
 use rc_node_model::routes::{CANCEL, LogsQuery, NOT_LIVE, TASK};
 use rc_node_model::task::removal::files_removed;
-use rc_scheduler::{ErrorClass, Status};
+use rc_scheduler::{AttemptOutcome, ErrorClass, Status};
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -408,7 +409,10 @@ pub(crate) async fn finish(client: &ApiClient, view: &ResultView, seen: &Printed
         failure(view).print();
         return Ok(ExitKind::ExecTimeout.code());
     }
-    if rc_node_model::compat::lacked_memory(view) {
+    let lacked_memory =
+        view.cause.as_ref().is_some_and(|cause| matches!(cause.kind(), ReasonKind::LackedMemory { .. }))
+            || view.error.as_ref().is_some_and(|error| error.message.starts_with(AttemptOutcome::OUT_OF_MEMORY));
+    if lacked_memory {
         failure(view).print();
         return Ok(exit_code(code.filter(|code| *code != 0).unwrap_or(-9)));
     }

@@ -11,7 +11,6 @@ use rc_node_guess::errors::missing_program::lacked;
 use rc_node_model::api::ResultView;
 use rc_node_model::command::result::{MissingSoftware, ResultOutput};
 use rc_node_model::command::software_request::MissingModule;
-use rc_node_model::compat;
 use rc_scheduler::shell_word;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -50,7 +49,7 @@ pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> 
 pub(crate) fn with_shell_advice(message: &str) -> Option<String> {
     let (lack, _) = message.split_once(" (")?;
     let unstarted = || Some(MissingSoftware::Program(unstarted_program(message)?));
-    match compat::missing_software(message).or_else(unstarted)? {
+    match MissingSoftware::in_message(message).or_else(unstarted)? {
         MissingSoftware::Program(name) => {
             would_help(Some(&find_program(&name)?)).then(|| format!("{lack} ({USE_SHELL})"))
         }
@@ -116,7 +115,7 @@ fn unstarted_program(message: &str) -> Option<String> {
 
 fn missing(view: &ResultView) -> Option<MissingSoftware> {
     let output = view.result.as_ref().and_then(|result| serde_json::from_str::<ResultOutput>(result.get()).ok());
-    output.and_then(|output| output.missing).or_else(|| compat::missing_software(&view.error.as_ref()?.message))
+    output.and_then(|output| output.missing).or_else(|| MissingSoftware::in_message(&view.error.as_ref()?.message))
 }
 
 fn with_own_module(

@@ -81,6 +81,15 @@ pub enum MissingSoftware {
     Program(String),
 }
 
+impl MissingSoftware {
+    /// The software that a device's error message names.
+    pub fn in_message(message: &str) -> Option<Self> {
+        let named = |start: &str| Some(message.strip_prefix(start)?.split_once('`')?.0.to_owned());
+        let module = named("Python cannot find the module `").map(Self::Module);
+        module.or_else(|| named("the shell cannot find `").map(Self::Program))
+    }
+}
+
 /// The files that a command left, as its result lists them.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -4,6 +4,7 @@ use crate::client::ApiClient;
 use rc_node_model::api::{ExplainRowView, PeerView, TimelineState, TimelineView};
 use rc_node_model::reasons::ReasonKind;
 use rc_node_model::routes::EXPLAIN;
+use rc_scheduler::{DROPPED_FROM_JOB, FAILING_IN_JOB};
 use std::collections::BTreeMap;
 
 /// A shorter transfer is no reason to leave a device out.
@@ -13,12 +14,17 @@ const FETCH_SECONDS_MIN: f64 = 0.5;
 #[derive(Default)]
 pub(crate) struct DroppedDevices(BTreeMap<String, Vec<String>>);
 
+/// Whether a device gets no more commands of a job.
+fn is_dropped_from_job(row: &ExplainRowView) -> bool {
+    matches!(row.avoided_because.as_deref(), Some(DROPPED_FROM_JOB | FAILING_IN_JOB))
+}
+
 impl DroppedDevices {
     /// Asks about the job of this task.
     pub(crate) async fn of(client: &mut ApiClient, task: &str) -> Self {
         let rows = client.call(EXPLAIN.of(task)).await.map(|view| view.rows).unwrap_or_default();
         let mut dropped = Self::default();
-        for row in rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job) {
+        for row in rows.into_iter().filter(is_dropped_from_job) {
             dropped.0.entry(row.avoided_because.unwrap_or_default()).or_default().push(row.device);
         }
         dropped

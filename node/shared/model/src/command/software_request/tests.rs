@@ -1,6 +1,7 @@
 //! Tests the entries of a request.
 
 use super::*;
+use crate::command::result::MissingSoftware;
 
 #[test]
 fn spelling_order_and_repetition_make_no_difference() {
@@ -82,8 +83,8 @@ fn a_missing_module_is_read_from_the_output_and_from_the_message() {
         ("E   ModuleNotFoundError: No module named 'numpy.old'", "numpy.old"),
         ("/usr/bin/python3: No module named pytest", "pytest"),
     ] {
-        let read = crate::compat::missing_software(&MissingModule::new(missing_module(line).unwrap()).message());
-        assert_eq!(read, Some(crate::command::result::MissingSoftware::Module(name.to_owned())));
+        let read = MissingSoftware::in_message(&MissingModule::new(missing_module(line).unwrap()).message());
+        assert_eq!(read, Some(MissingSoftware::Module(name.to_owned())));
     }
     assert_eq!(missing_module("warning: No module named 'a'"), None);
 }
