@@ -109,7 +109,7 @@ fn post_each_kind(node: &Device, value: &str) -> Vec<Value> {
         post(node, "/v1/tasks", Some("list"), &pair),
         post(node, "/v1/tasks", None, &own_keys),
         post(node, "/v1/batches", Some("batch"), &json!({"tasks": pair})),
-        post(node, "/v1/flows", Some("flow"), &json!({"flow": {"tasks": {"a": pinned("first"), "b": last_step}}})),
+        post(node, "/v1/flows", Some("flow"), &json!({"tasks": {"a": pinned("first"), "b": last_step}})),
         post(node, "/tasks", None, &with_key(pinned(value), "legacy")),
     ]
 }
@@ -193,7 +193,7 @@ fn a_repeated_key_reports_its_copies_after_a_restart() {
     let requests = [
         ("submit echo --idempotency-key task", ""),
         ("submit echo --idempotency-key blob --payload -", &long),
-        ("batch submit --idempotency-key batch --file -", r#"[{"task_type": "echo"}, {"task_type": "echo"}]"#),
+        ("batch submit --idempotency-key batch -", r#"[{"task_type": "echo"}, {"task_type": "echo"}]"#),
     ];
     let submit = |node: &Device, flags: &str| -> [CliOutput; 3] {
         requests.map(|(line, stdin)| {
