@@ -55,6 +55,10 @@ macro_rules! releases {
 }
 
 releases! {
+    of_the_first_0_1_0: "0.1.0+fd43b88",
+    of_the_second_0_1_0: "0.1.0+b447ad51",
+    of_0_2_0: "0.2.0",
+    of_0_3_0: "0.3.0",
     of_0_4_0: "0.4.0",
     of_0_5_0: "0.5.0",
     of_0_6_0: "0.6.0",
