@@ -13,7 +13,7 @@ use std::fs;
 use std::process::Command;
 
 /// The runs of a schedule, oldest first, as the device at `at` knows them.
-pub fn runs(trio: &Trio, at: usize, name: &str) -> Result<Vec<Value>, String> {
+fn runs(trio: &Trio, at: usize, name: &str) -> Result<Vec<Value>, String> {
     let history = trio.nodes[at].get(&format!("/v1/schedules/{name}/history"))?;
     let mut runs = history.as_array().cloned().ok_or_else(|| format!("{history:#}"))?;
     runs.reverse();

@@ -3,8 +3,6 @@
 mod guests;
 mod leaks;
 
-pub use guests::beside_release;
-
 use crate::membership::certified::sees;
 use crate::trio::{PATIENCE, Trio, address, device};
 use rc_rig::device::{CliOutput, Device, finish};
@@ -16,21 +14,21 @@ use std::process::Command;
 
 const COMMANDS: &[&str] = &["--allow", "command"];
 /// Prints the value of `KEY` backwards, which no mask hides.
-pub const REVEAL: &str = "printf %s \"$KEY\" | rev";
+const REVEAL: &str = "printf %s \"$KEY\" | rev";
 
 /// Runs `secret set` with this input. Machines without a sandbox need `--force`.
 fn try_set(node: &Device, words: &str, value: &[u8]) -> CliOutput {
     finish(node.command(&[&["secret", "set", "--force"], &Vec::from_iter(words.split(' '))[..]].concat()), value)
 }
 
-pub fn set(node: &Device, words: &str, value: &str) -> String {
+fn set(node: &Device, words: &str, value: &str) -> String {
     let said = try_set(node, words, value.as_bytes());
     assert_eq!(said.code, 0, "{said:?}");
     said.err
 }
 
 /// Runs a shell line in `dir` with a verb and its flags.
-pub fn shell_in(dir: &Path, node: &Device, words: &str, line: &str) -> CliOutput {
+fn shell_in(dir: &Path, node: &Device, words: &str, line: &str) -> CliOutput {
     let mut command = node.command(&[&Vec::from_iter(words.split(' '))[..], &["--", "sh", "-c", line]].concat());
     command.current_dir(dir);
     finish(command, b"")
@@ -41,14 +39,14 @@ fn shell(node: &Device, words: &str, line: &str) -> CliOutput {
 }
 
 /// The value of `KEY` that a command gets on this device.
-pub fn value_on(from: &Device, on: &str) -> String {
+fn value_on(from: &Device, on: &str) -> String {
     let said = shell(from, &format!("exec --secret KEY --only-device {on}"), REVEAL);
     assert_eq!(said.code, 0, "{said:?}");
     said.out.trim_end().chars().rev().collect()
 }
 
 /// The end of a run that a device submits for a schedule.
-pub fn run_schedule(node: &Device, name: &str) -> Value {
+fn run_schedule(node: &Device, name: &str) -> Value {
     let said = node.say(&["schedule", "run", name]);
     assert_eq!(said.code, 0, "{said:?}");
     node.result(said.out.trim(), PATIENCE)

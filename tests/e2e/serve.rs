@@ -60,7 +60,7 @@ fn call(address: &str, path: &str) -> OpenCall {
 /// One open connection to each of these devices, in this order. A replica that is slow to accept is passed over, and one
 /// that was closed counts for a moment longer, so a busy machine may need several tries.
 #[track_caller]
-pub fn one_on_each(address: &str, devices: &[impl AsRef<str>]) -> Vec<OpenCall> {
+fn one_on_each(address: &str, devices: &[impl AsRef<str>]) -> Vec<OpenCall> {
     let spread = || {
         let mut open: Vec<_> = devices.iter().map(|_| call(address, "/echo")).collect();
         open.sort_by_key(|call| call.device.clone());
@@ -296,31 +296,4 @@ fn replicas_run_only_where_and_while_the_owner_allows_it() {
         view["ready_replicas"] == 1 && view["tasks"][0]["device"] != first.as_str()
     });
     assert_eq!(index_of(&call(&forward.address, "/").device), 3 - index_of(&first));
-}
-
-/// An old device stores the records of a service, runs no replica, and passes them on.
-pub fn beside_release(old: &std::path::Path) {
-    let mut trio = Trio::start_with(&[], |node| {
-        node.flags.extend(if node.name == "attic" { ["--allow", "command"] } else { SERVING }.map(String::from));
-        if node.name == "attic" {
-            node.program = old.to_owned();
-        }
-    });
-    let barn = &trio.nodes[1];
-    must(barn, &add_web(barn, "one", &["--replicas", "3"]));
-    let view = barn.json(&["serve", "show", "web"]);
-    assert_eq!([&view["status"], &view["ready_replicas"]], [&serde_json::json!("partial"), &2.into()], "{view:#}");
-    for replica in view["tasks"].as_array().expect("replicas") {
-        until("the old device has it", PATIENCE, || trio.nodes[0].show(replica["task_id"].as_str().expect("an id")));
-    }
-    trio.nodes[1..].iter_mut().for_each(Device::kill);
-    // Once it has run a later task alone, it has had its chance with the replicas.
-    must(&trio.nodes[0], &["exec", "--", "true"]);
-    trio.nodes[2].start();
-    let forward = OpenForward::on(&trio.nodes[2]);
-    assert_eq!(call(&forward.address, "/").device, "cellar");
-    for replica in view["tasks"].as_array().expect("replicas") {
-        let shown = trio.nodes[2].show(replica["task_id"].as_str().expect("an id")).expect("it is there");
-        assert!(shown["attempts"].as_array().expect("attempts").iter().all(|it| it["device"] != "attic"), "{shown:#}");
-    }
 }

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 
 /// Adds the service `notes`. It writes `word` when it starts, and `end` only some time after it was told to stop.
-pub fn add_notes(node: &Device, word: &str, flags: &[&str]) {
+fn add_notes(node: &Device, word: &str, flags: &[&str]) {
     let script = format!(
         "trap 'sleep 0.3; echo end >> data/log; exit' TERM; echo {word} >> data/log; while :; do sleep 0.1; done"
     );
@@ -35,7 +35,7 @@ fn home(node: &Device) -> usize {
 }
 
 /// Waits until the log in the volume has these words. `flags` are those of `volume get`.
-pub fn log_is(node: &Device, flags: &str, words: &str) {
+fn log_is(node: &Device, flags: &str, words: &str) {
     until(words, PATIENCE, || {
         let said = Workplace::new(node).run(&format!("rc-node volume get notes saved {flags}; echo $(cat saved/log)"));
         if said.out.trim() == words { Ok(()) } else { Err(format!("{said:?}")) }
@@ -47,7 +47,7 @@ fn own_directory(node: &Device) -> PathBuf {
     node.dir.join("volumes/files").read_dir().into_iter().flatten().flatten().next().expect("a volume").path()
 }
 
-pub fn all_have_the_newest_snapshot(node: &Device) {
+fn all_have_the_newest_snapshot(node: &Device) {
     notes_until(node, "it is copied", |view| {
         view["snapshots"][0]["devices"].as_array().is_some_and(|it| it.len() == 3)
     });

@@ -4,7 +4,7 @@ use crate::testbed::lan::Lan;
 use crate::testbed::net::Family;
 
 /// Writes `app.tar`, an image with BusyBox whose page `/cgi-bin/peer` has the client's address.
-pub const MAKE_IMAGE: &str = r#"set -e; mkdir -p root/bin root/etc root/www/cgi-bin; cd root
+const MAKE_IMAGE: &str = r#"set -e; mkdir -p root/bin root/etc root/www/cgi-bin; cd root
 cp -L --parents /bin/busybox $(ldd /bin/busybox | grep -o '/[^ ]*') .
 for name in sh httpd; do ln -s busybox bin/$name; done
 echo root:x:0:0::/root:/bin/sh >etc/passwd
@@ -19,7 +19,7 @@ const GUEST: usize = 2;
 const STRANGER: usize = 3;
 
 /// A line that prints the address which the image sees for a request to `address`.
-pub fn ask(address: &str) -> String {
+fn ask(address: &str) -> String {
     format!("curl -fsS -m 20 --retry 5 --retry-connrefused {address}/cgi-bin/peer")
 }
 

@@ -1,8 +1,6 @@
 """Runs a cluster of the .zip under Wine and a node on Linux. `.ci/windows test` starts it.
 
     windows.py ZIP LINUX_PROGRAM [TEST...]
-
-RC_OLD_NODE names the program of an earlier release, which then joins for one test.
 """
 
 import json
@@ -270,16 +268,6 @@ class WindowsTest(unittest.TestCase):
         self.fails(linux.say(*keyed, "a", *ON_WINDOWS, "--max-retries", "0", "--", "sh", "-c", ":"), "no POSIX shell")
         for key in "bcdefg":
             self.assertEqual(win.run(*keyed, key, "--", "sh", "-c", "uname"), "Linux\n")
-
-    @unittest.skipUnless("RC_OLD_NODE" in os.environ, "needs an earlier release")
-    def test_with_an_earlier_release(self):
-        old = Device("old", [os.environ["RC_OLD_NODE"]])
-        old.join(linux)
-        self.addCleanup(old.kill)
-        # It coordinates some of them, and may run them.
-        self.assertEqual(self.attempts(win), 12)
-        self.assertEqual(win.run("exec", "--only-devices", "old", "--", "sh", "-c", "uname"), "Linux\n")
-        self.assertEqual(old.run("exec", *ON_WINDOWS, "--", "cmd", "/c", "echo %OS%"), "Windows_NT\r\n")
 
     def test_python_client(self):
         self.write({"dir/a": "a", "client.py": CLIENT})

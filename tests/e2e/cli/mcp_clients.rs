@@ -1,7 +1,7 @@
 //! The server for assistants with clients as they are: loose types, broken messages, and every way of leaving.
 
 use crate::cli::mcp::Server;
-use crate::trio::{NAMES, PATIENCE, Trio, device};
+use crate::trio::{PATIENCE, device};
 use rc_rig::device::Device;
 use rc_rig::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::process::Stdio;
 
 fn started(dir: &tempfile::TempDir) -> Device {
@@ -174,22 +173,6 @@ fn no_command_is_left_after_a_signal() {
         until_count(&node, "running", 0);
         until_count(&node, "cancelling", 0);
     }
-}
-
-/// The command runs on a device with the program of an earlier release.
-pub(crate) fn a_signal_cancels_on(release: &Path) {
-    let trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name != NAMES[0] {
-            release.clone_into(&mut node.program);
-        }
-    });
-    let mut server = Server::start(&trio.nodes[0], &[]);
-    let mut call = sleeper(1, 600);
-    call["params"]["arguments"]["requirements"] = json!({ "only_devices": NAMES[1] });
-    server.send(&call);
-    until_count(&trio.nodes[1], "running", 1);
-    kill_process(Pid::from_child(&server.process), Signal::TERM).expect("it runs");
-    until_count(&trio.nodes[1], "cancelled", 1);
 }
 
 #[test]

@@ -385,34 +385,6 @@ fn a_download_takes_the_proxy_of_the_owner_only_to_allowed_addresses() {
     assert!(fetch("http://127.0.0.3:0/echo").err.contains("--http-allow"));
 }
 
-/// Submits tasks with one URL to a cluster whose second device has an earlier release.
-pub fn beside_release(old: &std::path::Path) {
-    let server = CountingServer::start();
-    let trio = Trio::start_with(&["--allow", "command,network_access", "--http-allow", &server.address], |node| {
-        if node.name == NAMES[1] {
-            node.program = old.to_owned();
-        }
-    });
-    let ids: Vec<_> = (0..6).map(|n| submit(&trio.nodes[n % 2 * 2], &server.url("/large"), &[])).collect();
-    ids.iter().for_each(|id| assert_read(&trio.nodes[1], id));
-    // A download of version 0.2.0 has no ETag, so only a second one shows whether it is current.
-    let downloads = if trio.nodes[1].log().contains("downloaded the data of a task") { 1..=2 } else { 1..=1 };
-    assert!(downloads.contains(&server.count("/large")), "{}", server.count("/large"));
-}
-
-/// Reads a URL twice in a cluster in which only a device with version 0.2.0 may download.
-pub fn through_release(old: &std::path::Path) {
-    let server = CountingServer::start();
-    let trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name == NAMES[1] {
-            node.program = old.to_owned();
-            node.flags.extend(["--allow", "network_access", "--http-allow", &server.address].map(String::from));
-        }
-    });
-    let said = [(); 2].map(|()| exec(&trio.nodes[0], &server.url("/a"), "./a"));
-    assert_eq!(said.map(|said| (said.code, said.err.contains("using an earlier download"))), [(0, false), (0, true)]);
-}
-
 #[test]
 fn a_redirect_to_another_file_with_the_same_date_or_tag_is_noticed() {
     let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));

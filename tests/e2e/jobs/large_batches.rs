@@ -27,7 +27,7 @@ pub fn post(node: &Device, headers: &str, lines: &str) -> Value {
     node.api().call_with("POST", "/v1/batches", &headers, lines, 4 * PATIENCE).expect("an answer").json()
 }
 
-pub fn counts(batch: &Value) -> [u64; 4] {
+fn counts(batch: &Value) -> [u64; 4] {
     ["total", "completed", "failed", "cancelled"].map(|field| batch[field].as_u64().expect("a count"))
 }
 

@@ -54,7 +54,7 @@ pub fn on_disk(node: &Device) -> u64 {
     files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
 }
 
-pub fn until_empty(node: &Device) {
+fn until_empty(node: &Device) {
     until("its store is empty", PATIENCE, || match on_disk(node) {
         0 => Ok(()),
         bytes => Err(format!("{}: {bytes} bytes: {}", node.name, node.say(&["blob", "ls"]).out)),
@@ -62,7 +62,7 @@ pub fn until_empty(node: &Device) {
 }
 
 /// Waits until the device knows that the task has ended.
-pub fn until_ended(node: &Device, id: &str) {
+fn until_ended(node: &Device, id: &str) {
     node.result(id, PATIENCE);
 }
 

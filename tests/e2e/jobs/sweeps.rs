@@ -18,7 +18,9 @@ fn batch(device: &Device, dir: &Path, line: &str, argv: &[&str]) -> CliOutput {
 }
 
 /// The first device submits a sweep and dies. The last one prints its results after a restart.
-pub fn outlives_its_device(trio: &mut Trio) {
+#[test]
+fn a_sweep_has_its_parameters_on_any_device_and_after_a_restart() {
+    let mut trio = Trio::start(&COMMANDS);
     let dir = tempfile::tempdir().expect("a temporary directory");
     let table = "\u{feff}Runs;;\r\n;;\r\nrate;note;code\r\n-0,5;\"a; $(id)\r\n\"\"b\"\"\";0\r\n;;\r\n2;=1+1;3\r\n1;{{tasks.a.result}};0\r\n";
     fs::write(dir.path().join("t.csv"), table).expect("room");
@@ -48,11 +50,6 @@ pub fn outlives_its_device(trio: &mut Trio) {
     let lines = results(&trio.nodes[2], "-o jsonl").out;
     let second: Value = serde_json::from_str(lines.lines().nth(1).expect("a line")).expect("JSON");
     assert_eq!([&second["rate"], &second["note"], &second["n"]], [&json!(2), &json!("=1+1"), &json!(2)]);
-}
-
-#[test]
-fn a_sweep_has_its_parameters_on_any_device_and_after_a_restart() {
-    outlives_its_device(&mut Trio::start(&COMMANDS));
 }
 
 #[test]

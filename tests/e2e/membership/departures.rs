@@ -11,7 +11,7 @@ fn names(peers: &Value) -> Vec<String> {
 }
 
 /// Waits until a task has failed because `cellar` has left.
-pub fn fails_for_cellar(node: &Device, id: &str) {
+fn fails_for_cellar(node: &Device, id: &str) {
     let end = node.result(id, PATIENCE);
     assert_eq!((&end["status"], &end["error"]["class"]), (&"failed".into(), &"device_lost".into()), "{end:#}");
     for said in [node.say(&["wait", id]), node.say(&["show", id])] {

@@ -8,7 +8,6 @@ use rc_rig::receiver::WebhookReceiver;
 use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 use tempfile::TempDir;
 
 const COMMANDS: [&str; 2] = ["--allow", "command"];
@@ -20,7 +19,7 @@ fn lone(more: &[&str]) -> (Device, TempDir) {
     (node, dir)
 }
 
-pub fn submit(node: &Device, flags: &[&str], script: &str) -> String {
+fn submit(node: &Device, flags: &[&str], script: &str) -> String {
     let said =
         node.say(&[&["exec", "--detach", "--checkpoint", "state/"], flags, &["--", "sh", "-c", script]].concat());
     assert_eq!(said.code, 0, "{said:?}");
@@ -28,19 +27,19 @@ pub fn submit(node: &Device, flags: &[&str], script: &str) -> String {
 }
 
 /// Waits until `show` gives a task that meets a condition.
-pub fn shown(node: &Device, id: &str, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
+fn shown(node: &Device, id: &str, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
     let look = || node.show(id).and_then(|task| if is_met(&task) { Ok(task) } else { Err(format!("{task:#}")) });
     until(what, PATIENCE, look).0
 }
 
-pub fn prints(node: &Device, id: &str, line: &str) {
+fn prints(node: &Device, id: &str, line: &str) {
     until(line, PATIENCE, || match node.say(&["logs", id]) {
         said if said.out.lines().any(|printed| printed == line) => Ok(()),
         said => Err(format!("{said:?}")),
     });
 }
 
-pub fn stdout(node: &Device, id: &str) -> String {
+fn stdout(node: &Device, id: &str) -> String {
     let ended = node.result(id, PATIENCE);
     assert_eq!(ended["status"], "completed", "{ended:#}");
     ended["result"]["stdout"].as_str().expect("a command's result").to_owned()
@@ -67,7 +66,7 @@ fn stop_in_order(node: &mut Device) {
 
 /// Counts the stops, saves only when it gets SIGTERM, and takes longer for that than other commands may. The script
 /// that starts it ends at once.
-pub fn saves_when_stopped(stops: u32, seconds: u32) -> String {
+fn saves_when_stopped(stops: u32, seconds: u32) -> String {
     let program = format!(
         r#"n=$(cat state/n || echo 0); [ $n = {stops} ] && exec echo "done $n $RC_CHECKPOINT"
         trap "{{ sleep {seconds}; echo $((n + 1)); }} > state/n; exit 0" TERM; echo ready $n; while :; do sleep 1; done"#
@@ -327,26 +326,4 @@ fn batches_map_and_payloads_ask_for_checkpoints_too() {
     map.current_dir(dir.path());
     let said = rc_rig::device::finish(map, b"");
     assert_eq!((said.code, &*said.out), (0, "resumed\n"), "{said:?}");
-}
-
-/// An older device accepts no such task, runs none, and gets no copies; the others work around it.
-pub fn beside_release(old: &Path) {
-    let trio = Trio::start_with(&COMMANDS, |node| {
-        if node.name == "barn" {
-            node.program = old.to_owned();
-        }
-    });
-    let id = submit(&trio.nodes[0], &[], &saves_when_stopped(2, 0));
-    let mut paused = Vec::new();
-    for stop in 0..2 {
-        prints(&trio.nodes[0], &id, &format!("ready {stop}"));
-        paused.push(trio.runner(&id));
-        succeeds(&trio.nodes[paused[stop]], &["policy", "pause"]);
-    }
-    let is_saved = |task: &Value| task["status"] == "pending" && task["checkpoint"]["number"] == 2;
-    let task = shown(&trio.nodes[0], &id, "it waits", is_saved);
-    assert_eq!(task["checkpoint"]["devices"], serde_json::json!(["attic", "cellar"]), "{task:#}");
-    assert!(task["checkpoint"]["problem"].is_null(), "{task:#}");
-    succeeds(&trio.nodes[paused[0]], &["policy", "resume"]);
-    assert_eq!(stdout(&trio.nodes[1], &id), "done 2 2\n");
 }

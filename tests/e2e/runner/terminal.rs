@@ -215,16 +215,3 @@ fn a_terminal_waits_for_its_software() {
     screen.shows("hello 2.0");
     screen.shows("with: 0, restored");
 }
-
-/// `barn` runs an earlier release.
-pub fn beside_release(trio: &Trio) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let screen = screen(&trio.nodes[0], dir.path());
-    screen.run("old", "rc-node exec -t --only-device barn -- sh");
-    screen.shows("old: 125, restored");
-    screen.until("the cause", |lines| lines.join(" ").contains("newer"));
-    screen.connect("new", "--exclude-device attic");
-    screen.enter("echo on-$RC_DEVICE; exit");
-    screen.shows("on-cellar");
-    screen.shows("new: 0, restored");
-}

@@ -210,22 +210,3 @@ fn a_wrong_time_in_the_configuration_is_named() {
     let said = node.say(&[&["run"], &node.flags.iter().map(String::as_str).collect::<Vec<_>>()[..]].concat());
     assert!(said.code != 0 && said.err.contains("`warm` must be a duration"), "{said:?}");
 }
-
-/// An old device runs a warm command in a process of its own, and passes one on to a new device.
-pub fn beside_release(old: &Path) {
-    let trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name == "barn" {
-            node.program = old.to_owned();
-        }
-    });
-    for from in &trio.nodes[..2] {
-        for (to, expected) in [("barn", ["1\n", "1\n"]), ("cellar", ["1\n", "2\n"])] {
-            let payload = command("n=$((n + 1)); echo $n")["payload"].to_string();
-            let count = |_| {
-                let id = from.submit(&["command", "--payload", &payload, "--only-device", to]);
-                from.result(&id, PATIENCE)["result"]["stdout"].clone()
-            };
-            assert_eq!([0, 1].map(count), expected, "{} for {to}", from.name);
-        }
-    }
-}

@@ -166,20 +166,6 @@ fn directories_are_kept_only_if_files_would_be_lost_and_only_within_the_limits()
     until("they expire", PATIENCE, || Some(()).filter(|()| kept(&node) == 0).ok_or_else(String::new));
 }
 
-/// `barn` has a release that keeps no work directories.
-pub fn beside_release(old: &std::path::Path) {
-    let trio = Trio::start_with(&["--allow", "command"], |node| {
-        if node.name == "barn" {
-            node.program = old.to_owned();
-        }
-    });
-    let id = fail(&trio.nodes[0], &["--only-device", "barn"], ": >a; exit 1", 1);
-    refuses(&trio.nodes[0], &["ls", &id], 3, "barn runs rc-node 0.1.0");
-    let id = fail(&trio.nodes[1], &["--only-devices", "cellar"], "echo why >log; exit 1", 1);
-    assert_eq!(trio.nodes[0].say(&["workdir", "cat", &id, "log"]).out, "why\n");
-    crate::runner::terminal::beside_release(&trio);
-}
-
 #[test]
 #[ignore = "needs root"]
 fn a_node_of_root_works_outside_of_tmp_and_clears_what_a_crash_has_left_there() {

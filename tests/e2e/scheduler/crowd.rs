@@ -3,17 +3,14 @@
 use crate::trio::{PATIENCE, address, device};
 use rc_rig::device::Device;
 use rc_rig::wait::until;
-use std::path::Path;
 
 const DEVICES: usize = 18;
 
-/// Every second device runs the `other` program, if there is one.
-pub fn starts_and_returns(other: Option<&Path>) {
+#[test]
+#[ignore = "needs much CPU time"]
+fn a_crowd_meets_through_one_address_and_finishes_its_work_when_the_power_returns() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<_> = (0..DEVICES).map(|n| device(&dir, &format!("pc{n}"), &[])).collect();
-    if let Some(other) = other {
-        nodes.iter_mut().step_by(2).for_each(|node| node.program = other.to_owned());
-    }
     nodes[0].start();
     let (ticket, peer) = (nodes[0].ticket(), address(&nodes[0]));
     for node in &mut nodes[1..] {
@@ -38,10 +35,4 @@ fn all_see_all(nodes: &[Device]) {
             seen => Err(format!("{} sees {seen:?}", node.name)),
         });
     }
-}
-
-#[test]
-#[ignore = "needs much CPU time"]
-fn a_crowd_meets_through_one_address_and_finishes_its_work_when_the_power_returns() {
-    starts_and_returns(None);
 }

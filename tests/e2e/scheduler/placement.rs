@@ -104,7 +104,7 @@ fn an_upload_limit_delays_files_and_no_small_task_and_the_bytes_are_counted() {
 }
 
 /// The lines that a command draws on a terminal of this width.
-pub fn drawn(node: &Device, here: &Path, columns: usize, line: &str) -> Vec<String> {
+fn drawn(node: &Device, here: &Path, columns: usize, line: &str) -> Vec<String> {
     std::fs::write(here.join("typed"), format!("stty cols {columns} rows 24; {line}")).expect("room");
     let screen = run(node, here, "script -qec 'sh -e typed' /dev/null");
     let lines = screen.split("\x1b[?7l").skip(1).filter_map(|line| line.split_once("\x1b[?7h"));

@@ -5,7 +5,6 @@ use rc_rig::device::{Device, finish};
 use rc_rig::wait::until;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 
 fn row<'a>(rows: &'a Value, key: &str, name: &str) -> &'a Value {
     rows.as_array().and_then(|rows| rows.iter().find(|row| row[key] == name)).unwrap_or_else(|| panic!("{rows:#}"))
@@ -22,15 +21,11 @@ fn records(node: &Device) -> Value {
 }
 
 /// `cellar` is far faster than `attic`, and `barn` runs no commands.
-fn fast_and_slow(release: Option<&Path>) -> Trio {
+fn fast_and_slow() -> Trio {
     let trio = Trio::start_with(&[], |node| {
-        let flags: &[&str] = match (node.name.as_str(), release) {
-            ("attic", _) => &["--allow=command", "--speed=2", "--max-concurrent-tasks=1"],
-            ("cellar", _) => &["--allow=command", "--speed=400", "--max-concurrent-tasks=1"],
-            (_, Some(release)) => {
-                node.program = release.to_owned();
-                &[]
-            }
+        let flags: &[&str] = match node.name.as_str() {
+            "attic" => &["--allow=command", "--speed=2", "--max-concurrent-tasks=1"],
+            "cellar" => &["--allow=command", "--speed=400", "--max-concurrent-tasks=1"],
             _ => &["--speed=2"],
         };
         node.flags.extend(flags.iter().map(ToString::to_string));
@@ -53,12 +48,7 @@ fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
 #[test]
 #[ignore = "needs a sandbox"]
 fn the_fast_device_gets_the_first_command_and_overtakes_the_slow_one() {
-    overtakes(None);
-}
-
-/// `barn` stores the tasks, and may be an earlier release.
-pub fn overtakes(release: Option<&Path>) {
-    let trio = fast_and_slow(release);
+    let trio = fast_and_slow();
     let attic = &trio.nodes[0];
     let peers = attic.json(&["peers"]);
     let cellar = row(&peers, "name", "cellar");

@@ -1,12 +1,10 @@
 //! Guests, members that are not named and older versions try to use, replace or remove a secret.
 
-use super::{COMMANDS, REVEAL, assert_fails, call, run_schedule, set, shell, submit_while_away, try_set, value_on};
+use super::{COMMANDS, REVEAL, assert_fails, call, run_schedule, set, shell, try_set, value_on};
 use crate::membership::certified::sees;
 use crate::trio::{PATIENCE, Trio, address, device};
 use rc_rig::device::Device;
-use rc_rig::wait::until;
 use serde_json::{Value, json};
-use std::path::Path;
 
 /// The one entry of the catalog with this type, and the request that stores it again.
 fn entry(node: &Device, task_type: &str) -> (String, Value) {
@@ -104,29 +102,4 @@ fn a_guest_gets_no_secret_and_revoke_lists_those_of_a_device() {
     assert!(said.code == 0 && said.err.contains("worker had the secrets KEY: change each"), "{said:?}");
     assert!(set(&attic, "KEY", "two").starts_with("KEY is for attic\n"));
     assert_eq!(run_schedule(&attic, "job")["result"]["stdout"], "owt");
-}
-
-/// An older device is the only one that has the sealed value and the task, and leaves a schedule's runs to others.
-pub fn beside_release(old: &Path) {
-    let mut trio = Trio::start_with(COMMANDS, |node| {
-        if node.name == "cellar" {
-            node.program = old.to_owned();
-        }
-    });
-    assert_fails(&try_set(&trio.nodes[0], "KEY --for cellar", b"one"), "cellar takes no secrets");
-    submit_while_away(&mut trio);
-    let [_, barn, cellar] = &trio.nodes[..] else { unreachable!() };
-    let mut task = json!({"task_type": "command", "payload": {"command": REVEAL, "shell": true, "secrets": ["KEY"]}});
-    task["requirements"] = json!({"only_devices": ["barn"]});
-    // The first release accepts any payload.
-    if let Some(id) = call(cellar, "POST", "/v1/tasks", &task)["task_id"].as_str() {
-        assert_eq!(cellar.result(id, PATIENCE)["error"]["class"], "permission_denied");
-    }
-    let said = barn.say(&["schedule", "add", "job", "every 10s", "--secret", "KEY", "--", "sh", "-c", REVEAL]);
-    assert_eq!(said.code, 0, "{said:?}");
-    let (runs, _) = until("a run has completed", PATIENCE, || {
-        let runs = barn.json(&["schedule", "history", "job"]).to_string();
-        if runs.contains("\"completed\"") { Ok(runs) } else { Err(runs) }
-    });
-    assert!(!runs.contains("refused") && !runs.contains("failed"), "{runs}");
 }

@@ -48,26 +48,26 @@ fn call(node: &Device, method: &str, path: &str, body: &Value) -> Value {
 }
 
 /// A request for a task that runs a line with software.
-pub fn task(with: &[&str], line: &str) -> Value {
+fn task(with: &[&str], line: &str) -> Value {
     json!({"task_type": "command", "payload": {"command": line, "with": with}})
 }
 
-pub fn submit(node: &Device, request: &Value) -> String {
+fn submit(node: &Device, request: &Value) -> String {
     let accepted = call(node, "POST", "/v1/tasks", request);
     accepted["task_id"].as_str().unwrap_or_else(|| panic!("{accepted:#}")).to_owned()
 }
 
 /// The output of a task, once it has ended.
-pub fn output(node: &Device, id: &str) -> String {
+fn output(node: &Device, id: &str) -> String {
     let ended = node.result(id, PATIENCE);
     ended["result"]["stdout"].as_str().unwrap_or_else(|| panic!("{ended:#}")).trim().to_owned()
 }
 
-pub fn run(node: &Device, request: &Value) -> String {
+fn run(node: &Device, request: &Value) -> String {
     output(node, &submit(node, request))
 }
 
-pub fn on(device: &str, mut request: Value) -> Value {
+fn on(device: &str, mut request: Value) -> Value {
     request["requirements"] = json!({"only_devices": [device]});
     request
 }
@@ -360,37 +360,4 @@ fn guests_get_software_and_supply_none() {
     let refused = call(&submitter, "POST", "/v1/software", &large);
     assert!(refused["detail"].to_string().contains("offline: attic; neither member nor worker: "), "{refused:#}");
     assert_eq!(own_channel.requests(), [""; 0]);
-}
-
-/// `old` is the program of a release. Its device stores the task, and coordinates it when the acceptor dies.
-pub fn beside_release(old: &std::path::Path) {
-    let channel = TestChannel::start();
-    let mut trio = Trio::start_with(&[], |node| match node.name.as_str() {
-        "barn" => {
-            node.program = old.to_owned();
-            node.flags.extend(["--allow", "command"].map(String::from));
-        }
-        _ => assign_part(node, &channel),
-    });
-    assert_eq!(run(&trio.nodes[0], &task(&["hello"], "hello")), "hello 2.0");
-    assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
-    // `show` would not prove that the old device has the task, because that device can ask the others.
-    let accepted = call(&trio.nodes[0], "POST", "/v1/tasks?disks=3", &task(&["hello"], "hello"));
-    assert_eq!(accepted["acks"], 3, "{accepted:#}");
-    let waiting = accepted["task_id"].as_str().expect("an id").to_owned();
-    trio.nodes[0].kill();
-    trio.nodes[2].kill();
-    // Once it has run a later task alone, it has had its chance with this one.
-    let later = trio.nodes[1].submit(&["command", "-p", "command=echo alone", "-p", "shell=true"]);
-    assert_eq!(output(&trio.nodes[1], &later), "alone");
-    until("it waits", PATIENCE, || {
-        trio.nodes[1]
-            .show(&waiting)
-            .and_then(|it| Some(()).filter(|()| it["status"] == "pending").ok_or(it.to_string()))
-    });
-    trio.nodes[2].start();
-    assert_eq!(trio.nodes[2].say(&["policy", "resume"]).code, 0);
-    assert_eq!(output(&trio.nodes[1], &waiting), "hello 2.0");
-    let shown = trio.nodes[1].show(&waiting).expect("a task");
-    assert_eq!((&shown["device"], shown["attempts"].as_array().map(Vec::len)), (&json!("cellar"), Some(1)));
 }

@@ -29,7 +29,7 @@ pub fn add(node: &Device, more: &[&str]) -> WebhookReceiver {
     receiver
 }
 
-pub fn fail(node: &Device, name: &str, more: &[&str]) -> String {
+fn fail(node: &Device, name: &str, more: &[&str]) -> String {
     let id = node.submit(&[&["python_eval", "-p", "expression=1/0", "--name", name], more].concat());
     assert_eq!(node.result(&id, PATIENCE)["status"], "failed");
     id
@@ -41,7 +41,7 @@ fn set_mode(node: &Device, mode: &str) {
 }
 
 /// Waits until the first target is in a state.
-pub fn target(node: &Device, what: &str, holds: impl Fn(&Value) -> bool) {
+fn target(node: &Device, what: &str, holds: impl Fn(&Value) -> bool) {
     until(what, PATIENCE, || {
         let target = node.get("/v1/notify/targets")?[0].clone();
         if holds(&target) { Ok(()) } else { Err(target.to_string()) }
@@ -286,21 +286,6 @@ fn neither_a_guest_nor_a_device_whose_owner_declines_has_the_targets() {
         receiver.message(&format!("{} failed", other.name));
         assert!(!other.dir.join("notifications").exists());
     }
-}
-
-/// The first device has an older version, and decides that its task has failed.
-pub fn beside_release(old: &Path) {
-    let trio = Trio::start_with(&[], |node| {
-        if node.name == "attic" {
-            old.clone_into(&mut node.program);
-        }
-    });
-    let receiver = add(&trio.nodes[1], &[]);
-    fail(&trio.nodes[0], "old", &["--only-device", "attic"]);
-    receiver.message("old failed on attic");
-    fail(&trio.nodes[2], "new", &["--only-device", "attic"]);
-    receiver.message("new failed on attic");
-    assert_eq!(receiver.titles().len(), 2);
 }
 
 #[test]
