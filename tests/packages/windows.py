@@ -1,6 +1,6 @@
 """Runs a cluster of the .zip under Wine and a node on Linux. `.ci/windows test` starts it.
 
-    windows.py ZIP LINUX_PROGRAM [TEST...]
+windows.py ZIP LINUX_PROGRAM [TEST...]
 """
 
 import json
