@@ -34,7 +34,6 @@ mod behaviour;
 mod client;
 mod command;
 mod config;
-mod deprecated;
 mod discovery;
 mod error;
 mod event;
@@ -64,8 +63,6 @@ mod transport;
 pub use bytes::Bytes;
 pub use client::NetworkClient;
 pub use config::{NetworkConfig, NetworkLimits};
-#[doc(hidden)]
-pub use deprecated::*;
 pub use discovery::{MulticastStatus, multicast::is_mdns_port_taken};
 pub use error::{CommandError, GossipError, OpenStreamError, SendError, StartError};
 pub use event::{NetworkEvent, RejectReason};

@@ -54,7 +54,6 @@ pub mod catalog;
 mod config;
 mod coordinator;
 mod core;
-mod deprecated;
 mod device;
 mod disk;
 mod effect;
@@ -97,8 +96,6 @@ pub use bytes::Bytes;
 pub use config::SchedulerConfig;
 #[doc(hidden)]
 pub use coordinator::{DROPPED_FROM_JOB, DelayCause, FAILING_IN_JOB, WorkDelay};
-#[doc(hidden)]
-pub use deprecated::*;
 #[doc(hidden)]
 pub use device::LISTED_BLOBS_MAX;
 pub use device::{

@@ -14,10 +14,6 @@ use crate::id::{DeviceId, TaskId};
 use crate::replication::rendezvous;
 use crate::task::words;
 
-// The names of earlier releases.
-#[doc(hidden)]
-pub use self::{ScheduleState as Sight, ScheduleStep as Step};
-
 /// The beginning of the idempotency keys of runs.
 pub const RUN_KEY_PREFIX: &str = "schedule/";
 /// How long a device waits for each one before it in line, milliseconds; less if due times are close together.
@@ -94,14 +90,6 @@ pub enum ScheduleStep {
 }
 
 impl ScheduleState {
-    /// Decides what this device does now, if no due time follows soon.
-    #[must_use]
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `step_before`")]
-    pub fn step(&self) -> ScheduleStep {
-        self.step_before(None)
-    }
-
     /// Decides what this device does now. `next_ms` is the due time after `due_ms`, if there is one.
     #[must_use]
     pub fn step_before(&self, next_ms: Option<u64>) -> ScheduleStep {

@@ -9,13 +9,10 @@
 #![forbid(unsafe_code)]
 
 mod cutoff;
-mod deprecated;
 mod rules;
 mod statement;
 mod statements;
 
-#[doc(hidden)]
-pub use deprecated::*;
 pub use rules::{DeviceStanding, MembershipView};
 pub use statement::{
     CertifiedRights, InvalidStatement, MemberId, MembershipStatement, SIGNED_BYTES_MAX, SecretKey, SignedStatement,

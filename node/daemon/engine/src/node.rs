@@ -96,14 +96,6 @@ impl Node {
         ClusterOperations::new(self.handle())
     }
 
-    /// The earlier name of [`Self::operations`].
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "use `operations`")]
-    #[must_use]
-    pub fn service(&self) -> ClusterOperations<NodeHandle> {
-        self.operations()
-    }
-
     /// The id of this device.
     #[must_use]
     pub const fn id(&self) -> DeviceId {

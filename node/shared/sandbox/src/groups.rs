@@ -211,16 +211,6 @@ impl TaskCgroup {
         self.parts.iter().map(open).collect()
     }
 
-    /// The former name of [`procs_fds`](Self::procs_fds).
-    ///
-    /// # Errors
-    /// The system refuses.
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `procs_fds`")]
-    pub fn doors(&self) -> io::Result<Vec<OwnedFd>> {
-        self.procs_fds()
-    }
-
     /// Moves the running processes that `find` lists into the group's part for memory, and returns whether all are in it.
     pub(crate) fn take_in(&self, find: impl Fn() -> BTreeSet<i32>) -> io::Result<bool> {
         let Some(part) = self.part(CgroupController::Memory) else { return Ok(false) };

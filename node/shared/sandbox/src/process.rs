@@ -252,13 +252,6 @@ impl SandboxedProcess {
         Arc::new(MemberSearch::new(Path::new("/proc"), self.id(), self.tier))
     }
 
-    /// The former name of [`usage_sampler`](Self::usage_sampler).
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `usage_sampler`")]
-    pub fn looker(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
-        self.usage_sampler()
-    }
-
     /// Returns a function that suspends all processes of the task (`true`) or lets them go on, and returns whether that
     /// worked. Takes a millisecond or more. Do not call it after [`wait`](Self::wait) has returned.
     pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static + use<> {

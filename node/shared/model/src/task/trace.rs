@@ -51,14 +51,6 @@ impl TaskTrace {
         named(&spec.extra).or_else(|| Some(Self::new(TraceId::of_batch(batch?.batch)))).or_else(|| labelled(spec))
     }
 
-    /// The former name of [`from_spec`](Self::from_spec).
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `from_spec`")]
-    #[must_use]
-    pub fn told(spec: &TaskSpec) -> Option<Self> {
-        Self::from_spec(spec)
-    }
-
     /// The trace context for an attempt, so that its own operations become part of the trace.
     #[must_use]
     pub fn of_attempt(self, task: TaskId, epoch: Epoch) -> TraceContext {
