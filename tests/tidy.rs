@@ -16,6 +16,7 @@ mod rebuilds;
 #[path = "tidy/verbs.rs"]
 mod verbs;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -230,6 +231,24 @@ fn comments_open_with_their_subject() {
         }
     }
     complain("comments that hide their subject", late);
+}
+
+#[test]
+fn the_library_exports_the_names_that_the_manual_lists() {
+    let read = |path| fs::read_to_string(root().join(path)).expect(path);
+    let library = read("node/src/lib.rs");
+    let page = read("node/docs/reference/programs/rust.md");
+
+    let export =
+        regex::Regex::new(r"pub use [\w:]*::\{?([\w,\s]+)\}?;|pub fn (\w+)|pub mod (\w+);").expect("a pattern");
+    let lists = export.captures_iter(&library).filter_map(|found| found.iter().skip(1).flatten().next());
+    let exported = BTreeSet::from_iter(
+        lists.flat_map(|list| list.as_str().split([',', ' ', '\n'])).filter(|name| !name.is_empty()),
+    );
+
+    let (_, section) = page.split_once("\n## Public names\n").expect("a section");
+    let cells = section.lines().filter_map(|line| line.split('|').nth(2));
+    assert_eq!(exported, BTreeSet::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2))));
 }
 
 #[test]

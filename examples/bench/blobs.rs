@@ -8,7 +8,7 @@ use super::cost::rss_peak_mb;
 use super::nodes::{BenchCluster, run_one};
 use super::{BenchArgs, BenchResult, figure, ms};
 use hyper::Method;
-use rc_node::client::{ApiClient, get_blob, put_blob};
+use rc_node_client::client::{ApiClient, get_blob, put_blob};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::pin::Pin;

@@ -10,7 +10,7 @@ use super::nodes::{BenchCluster, run_one};
 use super::peers::{self, SystemSpeed};
 use super::{BenchArgs, BenchResult, figure, ms, shell};
 use hyper::Method;
-use rc_node::client::ApiClient;
+use rc_node_client::client::ApiClient;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{Read, Write};

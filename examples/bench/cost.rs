@@ -2,7 +2,7 @@
 //! the cost of what happened between them.
 
 use super::BenchResult;
-use rc_node::client::ApiClient;
+use rc_node_client::client::ApiClient;
 use serde_json::Value;
 use std::fs;
 use std::ops::Sub;

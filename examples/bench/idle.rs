@@ -15,7 +15,7 @@
 use super::cost::{ResourceCost, rss_max_mb};
 use super::nodes::{BenchCluster, alive};
 use super::{BenchArgs, BenchResult, figure};
-use rc_node::client::ApiClient;
+use rc_node_client::client::ApiClient;
 use rc_p2p::{ClusterSecret, Keypair, Multiaddr, NetworkConfig, NetworkEvent};
 use serde_json::Value;
 use std::io::{BufRead, BufReader};

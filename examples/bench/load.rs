@@ -9,7 +9,7 @@ use super::cost::{ResourceCost, rss_max_mb};
 use super::nodes::{BenchCluster, RUN, run_task};
 use super::{BenchArgs, BenchResult, figure};
 use hyper::Method;
-use rc_node::client::ApiClient;
+use rc_node_client::client::ApiClient;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;

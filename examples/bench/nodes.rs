@@ -2,8 +2,8 @@
 
 use super::BenchResult;
 use hyper::Method;
-use rc_node::client::ApiClient;
-use rc_node::config::paths;
+use rc_node_client::client::ApiClient;
+use rc_node_config::paths;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

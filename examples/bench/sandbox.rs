@@ -18,7 +18,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 
 #[cfg(target_os = "linux")]
 mod linux {
-    use rc_node::sandbox::{
+    use rc_node_sandbox::{
         AccessPolicy, ProcessLimits, ProgramSpec, Sandbox, SandboxConfig, SandboxTier, SandboxedProcess, own_executable,
     };
     use std::path::{Path, PathBuf};
@@ -115,7 +115,7 @@ mod linux {
     }
 
     fn give_to_task_user(path: &Path) {
-        let user = rc_node::sandbox::task_user();
+        let user = rc_node_sandbox::task_user();
         std::os::unix::fs::chown(path, Some(user.uid), Some(user.gid)).expect("its owner");
     }
 }

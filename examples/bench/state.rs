@@ -6,8 +6,10 @@
 
 use super::cost::rss_mb;
 use super::{BenchArgs, BenchResult};
-use rc_node::node::{Node, NodeConfig};
-use rc_node::stats::{GroupBy, StatsAsk};
+use rc_node::NodeConfig;
+use rc_node::node::Node;
+use rc_node_model::stats::report::StatsAsk;
+use rc_node_model::stats::tally::GroupBy;
 use rc_scheduler::{NewTask, Requirements, TaskSpec};
 use serde_json::{Value, json};
 use std::fs;

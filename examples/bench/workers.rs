@@ -2,11 +2,12 @@
 //! part of the interpreter in it. Usage: `workers`.
 
 use super::BenchResult;
-use rc_node::handlers::python::{self, PythonEval};
-use rc_node::handlers::wasm::{self, WasmHandler};
-use rc_node::handlers::workers::{PoolLimits, WorkerPool};
-use rc_node::handlers::{TaskContext, TaskHandler};
-use rc_node::sandbox::PlainLauncher;
+use rc_node::TaskContext;
+use rc_node::handlers::TaskHandler;
+use rc_node_runner::handlers::python::{self, PythonEval};
+use rc_node_runner::handlers::wasm::{self, WasmHandler};
+use rc_node_runner::handlers::workers::{PoolLimits, WorkerPool};
+use rc_node_sandbox::PlainLauncher;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -111,7 +111,7 @@ impl App {
         }
 
         // The command line needs a launcher that lives as long as the process.
-        daemon::main_with(Box::leak(Box::new(DaemonLauncher { app: self })))
+        daemon::main(Box::leak(Box::new(DaemonLauncher { app: self })))
     }
 
     /// Starts a node in this process. `rc-node --data-dir DIR` reaches it like any other node.

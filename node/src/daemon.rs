@@ -5,7 +5,7 @@ use futures_util::future::LocalBoxFuture;
 use rc_node_cli::launcher::{EngineError, LingeringNode, NodeLaunchError, NodeLauncher, RunningNode};
 use rc_node_config::{DaemonConfig, LogFormat, NodeConfig, paths};
 use rc_node_engine::handle::NodeHandle;
-use rc_node_engine::node::{Node, NodeError, StartOptions};
+use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
 use rc_node_model::routes::DevicePermissions;
 use rc_node_pages::BuiltInManual;
@@ -21,13 +21,8 @@ use std::time::Duration;
 /// Time limit for the node's shutdown. The driver allows running tasks up to 80 s to save their state.
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(85);
 
-/// Runs the program with the process's arguments.
-pub fn main() -> ExitCode {
-    main_with(&STOCK_LAUNCHER)
-}
-
 /// Runs the command line, whose nodes come from `launcher`.
-pub(crate) fn main_with(launcher: &'static DaemonLauncher) -> ExitCode {
+pub(crate) fn main(launcher: &'static DaemonLauncher) -> ExitCode {
     let main = || rc_node_cli::run_with(launcher, &BuiltInManual);
     #[cfg(windows)]
     let main = || rc_node_sandbox::windows::run_main(main);
@@ -104,10 +99,8 @@ impl NodeDaemon {
         // With an explicit program, the node tests its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
         node.handlers = node.handlers.into_iter().map(|handler| ProgramHandler::wrap(handler, socket)).collect();
-        let mut options = StartOptions::default();
-        options.private = private_paths(settings, socket);
-        options.has_task_limit = settings.has_task_limit;
-        let handle = Node::start_with(node, options).await.map_err(launch_error)?.handle();
+        node.private_paths = private_paths(settings, socket);
+        let handle = Node::start(node).await.map_err(launch_error)?.handle();
 
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {

@@ -2,6 +2,7 @@
 
 mod http;
 mod node;
+mod parsers;
 mod protocol;
 
 /// One parser.

@@ -8,13 +8,11 @@ use std::process::Command;
 /// Each crate with all crates of the workspace, and all [`CONFINED`] libraries, that it may use outside its tests.
 /// `node/docs/contributing/code-map.md` gives the reasons.
 ///
-/// `guess` is only for the crates that describe, place or run a command: cli, client, table, model, engine and runner, and
-/// for the fuzz targets of node.
+/// `guess` is only for the crates that describe, place or run a command: cli, client, table, model, engine and runner.
 const ALLOWED: &str = "
-    bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli client config device driver engine guess handler mcp model notify p2p pages
-                runner sandbox scheduler serve server software store streams table telemetry terminal tree undo
-                view volumes workdirs
+    bench:      client config model node p2p rig runner sandbox scheduler sim
+    node:       base cli client config driver engine handler model p2p pages runner sandbox scheduler server store
+                telemetry
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store streams tree

@@ -10,7 +10,7 @@ const ORDER: &str = "
     aliases handle operations
     start_error work_dirs stats examine forecast volumes software views secrets downloads permissions submit
     jobs stores schedules services membership checkpoints devices health notifications
-    released node
+    node
 ";
 
 /// The modules that use later ones, each with the modules that it may use.
@@ -87,8 +87,7 @@ fn a_module_of_the_engine_uses_only_those_below_it() {
 fn the_operations_of_a_feature_belong_to_its_own_type() {
     let extends = |line: &str| line.starts_with("impl") && line.contains(" ClusterOperations<");
     let files = engine_files().into_iter().filter(|(.., text)| text.lines().any(extends));
-    let (allowed, misplaced): (Vec<_>, Vec<_>) =
-        files.partition(|(module, ..)| matches!(module.as_str(), "operations" | "released"));
+    let (allowed, misplaced): (Vec<_>, Vec<_>) = files.partition(|(module, ..)| module == "operations");
 
     assert!(!allowed.is_empty(), "the files were not understood");
     complain("add these methods to the feature's type", misplaced.into_iter().map(|(_, name, _)| name).collect());

@@ -1,7 +1,8 @@
 //! The target of the attacks: a single node on loopback that offers every task type, and the results that it reports.
 
-use rc_node::blobs::BodyBlobs;
-use rc_node::node::{Node, NodeConfig};
+use rc_node::NodeConfig;
+use rc_node::node::Node;
+use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{ErrorClass, NewTask, RetryPolicy, Status, TaskSpec, TimeSpan};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

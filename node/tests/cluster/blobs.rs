@@ -2,11 +2,13 @@
 
 use crate::support::{Cluster, PATIENCE, config, eventually, result, stop, task, until, wait};
 use async_trait::async_trait;
-use rc_node::api::{ApiToken, AppState, serve_http, tcp_frontend};
-use rc_node::blobs::BodyBlobs;
-use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
-use rc_node::identity;
+use rc_node::handlers::TaskHandler;
 use rc_node::node::Node;
+use rc_node::{TaskContext, TaskError};
+use rc_node_device::identity;
+use rc_node_pages::BuiltInManual;
+use rc_node_server::{ApiToken, AppState, serve_http, tcp_frontend};
+use rc_node_store::blobs::BodyBlobs;
 use serde_json::{Value, json};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -129,8 +131,9 @@ async fn a_long_result_is_one_answer_and_a_part_of_a_blob_is_a_part() {
     let (_stop, stopped) = tokio::sync::watch::channel(false);
     let (app, _) = AppState::new(nodes[1].handle());
     let token = ApiToken::load_or_create(dirs.dirs[1].path()).unwrap();
-    let secret = std::fs::read_to_string(dirs.dirs[1].path().join(rc_node::api::TOKEN_FILE)).unwrap();
-    let server = serve_http("127.0.0.1:0".parse().unwrap(), tcp_frontend(app, token), stopped).await.unwrap();
+    let secret = std::fs::read_to_string(dirs.dirs[1].path().join(rc_node_config::paths::TOKEN_FILE)).unwrap();
+    let server =
+        serve_http("127.0.0.1:0".parse().unwrap(), tcp_frontend(app, token, &BuiltInManual), stopped).await.unwrap();
     let ask = async |request: &str, more: &str, body: &[u8]| {
         let mut stream = TcpStream::connect(server.address()).await.unwrap();
         let head = format!(

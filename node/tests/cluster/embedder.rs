@@ -2,8 +2,9 @@
 
 use super::support::{config, eventually, result, task, wait};
 use async_trait::async_trait;
-use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
+use rc_node::handlers::TaskHandler;
 use rc_node::node::{Node, TaskHooks};
+use rc_node::{TaskContext, TaskError};
 use rc_scheduler::{DeviceId, Status, TaskId};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};

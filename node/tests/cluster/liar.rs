@@ -5,9 +5,10 @@ mod member;
 use super::support::{config, eventually, result, stop, task, until, wait};
 use async_trait::async_trait;
 use member::{Liar, told};
-use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
-use rc_node::identity;
+use rc_node::handlers::TaskHandler;
 use rc_node::node::{Node, TaskHooks};
+use rc_node::{TaskContext, TaskError};
+use rc_node_device::identity;
 use rc_scheduler::{
     Capacity, ClosedFact, DeviceId, DeviceRecord, Fact, LeaseEnd, PeerMessage, RefusalGrounds, ReleaseReason,
     Requirements, Status, SubmittedFact, TaskId, TaskSpec, wire,

@@ -2,7 +2,7 @@
 
 use super::support::{Cluster, PATIENCE, config, eventually, result, stop, task, until, until_status, wait};
 use rc_node::driver::{DriverError, PeerReport};
-use rc_node::node::{Node, NodeConfig, NodeError};
+use rc_node::node::{Node, NodeError};
 use rc_scheduler::{DeviceId, Reason, Status, TaskId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,7 +54,9 @@ async fn many_are_waited_for_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn as_many_run_at_once_as_there_are_slots() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(NodeConfig { max_concurrent_tasks: 1_024, ..config(dir.path(), "n0", &[]) }).await.unwrap();
+    let mut roomy = config(dir.path(), "n0", &[]);
+    roomy.max_concurrent_tasks = 1_024;
+    let node = Node::start(roomy).await.unwrap();
     let handle = node.handle();
     let tasks = (0..1_024).map(|_| task("sleep", r#"{"duration": 600}"#)).collect();
     let accepted = handle.submit(tasks, None).await.unwrap();

@@ -86,7 +86,7 @@ async fn a_result_from_a_device_without_the_secret_is_not_used() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (attic, mut approved) = with_approved_flow(dirs[0].path()).await;
     let handle = attic.handle();
-    rc_node::identity::join(dirs[1].path(), &handle.invite().await.unwrap().parse().unwrap()).unwrap();
+    rc_node_device::identity::join(dirs[1].path(), &handle.invite().await.unwrap().parse().unwrap()).unwrap();
     let guest = Node::start(config(dirs[1].path(), "guest", &[])).await.unwrap();
     until(&handle, "the guest is known", |peers| peers.len() == 2 && peers[1].record.is_some()).await;
     let first = handle.task(approved.spec.after[0]).await.unwrap();

@@ -1,8 +1,9 @@
 //! Clusters of nodes with their own directories, and functions that wait for conditions, each with a deadline.
 
+use rc_node::NodeConfig;
 use rc_node::driver::{NodeHandle, NodeStatus, PeerReport, TaskReport};
-use rc_node::identity;
-use rc_node::node::{Node, NodeConfig};
+use rc_node::node::Node;
+use rc_node_device::identity;
 pub(crate) use rc_rig::eventually::{PATIENCE, eventually};
 use rc_scheduler::{NewTask, TaskId, TaskSpec};
 use std::path::Path;

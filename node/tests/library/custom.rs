@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rc_node::config::{NodeSettings, read_file};
-use rc_node::handlers::command::{CommandGrants, CommandHandler};
-use rc_node::handlers::script::ScriptHandler;
-use rc_node::handlers::{
-    ErrorClass, OutputStream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
-};
-use rc_node::sandbox::{PlainLauncher, Sandbox, SandboxConfig, SandboxTier};
+use rc_node::handlers::{OutputStream, TaskHandler};
+use rc_node::{ErrorClass, TaskContext, TaskError};
+use rc_node_config::read_file;
+use rc_node_handler::{TaskInfo, TaskSink};
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler};
+use rc_node_runner::handlers::script::ScriptHandler;
+use rc_node_sandbox::{PlainLauncher, Sandbox, SandboxConfig, SandboxTier};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -65,7 +66,7 @@ impl Rig {
 #[ignore = "needs Python"]
 async fn a_python_script_of_the_configuration_is_a_task_type() {
     let layer = read_file(&examples().join("config.toml"), true).unwrap();
-    let settings = NodeSettings::resolve(layer, "/d".into(), None).unwrap();
+    let settings = layer.resolve("/d".into(), None).unwrap().node;
     let argv: Vec<_> = settings.scripts["fibonacci"].iter().map(String::as_str).collect();
     assert!(Path::new(argv[1]).is_absolute(), "a file beside the configuration");
     rc_rig::needs!(Python);
@@ -105,8 +106,8 @@ async fn what_a_script_prints_is_its_result_or_an_error() {
 #[tokio::test]
 async fn a_module_is_a_task_type_without_installation() {
     use data_encoding::BASE64;
-    use rc_node::handlers::wasm::{WORKER_KIND, WasmHandler};
-    use rc_node::handlers::workers::WorkerPool;
+    use rc_node_runner::handlers::wasm::{WORKER_KIND, WasmHandler};
+    use rc_node_runner::handlers::workers::WorkerPool;
     let text = std::fs::read_to_string(examples().join("fib.wat")).unwrap();
     let module = BASE64.encode(&wat::parse_str(&text).unwrap());
     let launcher = Arc::new(PlainLauncher::new().unwrap());

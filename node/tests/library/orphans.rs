@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rc_node::sandbox::{PlainLauncher, ProcessLauncher, ProcessLimits, ProgramSpec};
+use rc_node_sandbox::{PlainLauncher, ProcessLauncher, ProcessLimits, ProgramSpec};
 
 const ROLE: &str = "RC_NODE_TEST_ROLE";
 

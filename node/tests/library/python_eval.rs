@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rc_node::handlers::python::{PythonEval, WORKER_KIND};
-use rc_node::handlers::workers::{PoolLimits, WorkerPool};
-use rc_node::handlers::{
-    ErrorClass, OutputStream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
-};
-use rc_node::sandbox::PlainLauncher;
+use rc_node::handlers::{OutputStream, TaskHandler};
+use rc_node::{ErrorClass, TaskContext, TaskError};
+use rc_node_handler::{TaskInfo, TaskSink};
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::python::{PythonEval, WORKER_KIND};
+use rc_node_runner::handlers::workers::{PoolLimits, WorkerPool};
+use rc_node_sandbox::PlainLauncher;
 use rc_rig::eventually::eventually;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;

@@ -1,8 +1,9 @@
 //! Typed handlers and the typed client: in an embedded node, and beside a stock `rc-node`.
 
 use futures_util::{StreamExt, stream};
-use rc_node::{App, CallError, Client, EmbedError, EmbeddedNode, ErrorClass, NodeConfig, Priority, Status};
-use rc_node::{TaskContext, TaskError};
+use rc_node::{
+    App, CallError, Client, EmbedError, EmbeddedNode, ErrorClass, NodeConfig, Priority, Status, TaskContext, TaskError,
+};
 use rc_rig::device::Device;
 use rc_rig::eventually::eventually;
 use serde::{Deserialize, Serialize};
@@ -63,8 +64,8 @@ async fn start() -> (TempDir, EmbeddedNode, Client) {
 
 /// Asks the HTTP API of the node in this directory.
 async fn get(dir: &TempDir, path: &str) -> Value {
-    let socket = rc_node::config::paths::socket(dir.path(), &std::env::var_os).expect("a place for the socket");
-    rc_node::client::ApiClient::new(&socket).get(path).await.expect("the node answers")
+    let socket = rc_node_config::paths::socket(dir.path(), &std::env::var_os).expect("a place for the socket");
+    rc_node_client::client::ApiClient::new(&socket).get(path).await.expect("the node answers")
 }
 
 pub(crate) fn failure<O: std::fmt::Debug>(result: Result<O, CallError>) -> [String; 2] {

@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use rc_node::handlers::wasm::{WORKER_KIND, WasmHandler};
-use rc_node::handlers::workers::{PoolLimits, WorkerPool};
-use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
-use rc_node::sandbox::PlainLauncher;
+use rc_node::handlers::TaskHandler;
+use rc_node::{ErrorClass, TaskContext, TaskError};
+use rc_node_handler::TaskInfo;
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::wasm::{WORKER_KIND, WasmHandler};
+use rc_node_runner::handlers::workers::{PoolLimits, WorkerPool};
+use rc_node_sandbox::PlainLauncher;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -136,7 +139,7 @@ async fn bombs_hurt_the_worker_only() {
 #[derive(Default)]
 struct OutputCollector(std::sync::Mutex<Vec<u8>>, tokio::sync::Notify);
 
-impl rc_node::handlers::TaskSink for OutputCollector {
+impl rc_node_handler::TaskSink for OutputCollector {
     fn progress(&self, _: u8, _: &str) {}
     fn output(&self, _: rc_node::handlers::OutputStream, chunk: &[u8]) {
         self.0.lock().unwrap().extend_from_slice(chunk);

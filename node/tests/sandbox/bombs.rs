@@ -1,8 +1,10 @@
 //! Programs that use too many processes, too much memory, disk space or output.
 
 use super::cell::{alive_with, attack, cells, eventually, quick, timed_out, token};
-use rc_node::handlers::{ErrorClass, TaskHandler, TaskLimits};
-use rc_node::sandbox::SandboxTier;
+use rc_node::ErrorClass;
+use rc_node::handlers::TaskHandler;
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_sandbox::SandboxTier;
 use serde_json::json;
 
 #[tokio::test]

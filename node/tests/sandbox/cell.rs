@@ -6,9 +6,12 @@ use std::process::{Child, Command as Program, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rc_node::handlers::command::{CommandGrants, CommandHandler};
-use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
-use rc_node::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
+use rc_node::handlers::TaskHandler;
+use rc_node::{ErrorClass, TaskContext, TaskError};
+use rc_node_handler::TaskInfo;
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler};
+use rc_node_sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
 pub(crate) use rc_rig::eventually::eventually;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;

@@ -3,10 +3,13 @@
 use crate::cell::{SandboxRig, eventually, token};
 use crate::data::NoPeers;
 use futures_util::future::join_all;
-use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{TaskContext, TaskHandler, TaskInfo, TaskLimits};
-use rc_node::sandbox::SandboxTier;
+use rc_node::TaskContext;
+use rc_node::handlers::TaskHandler;
 use rc_node_checkpoint::{CheckpointRepository, NoteShelf};
+use rc_node_handler::TaskInfo;
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::SandboxTier;
 use rc_node_store::blobs::{BlobRepository, StoreLimits};
 use rc_scheduler::{DeviceId, TaskId};
 use serde_json::json;

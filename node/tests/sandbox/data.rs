@@ -4,10 +4,12 @@ use std::io;
 use std::sync::Arc;
 
 use super::cell::{SandboxRig, quick};
-use rc_node::blobs::{BlobRepository, PeerNetwork, PeerStream, StoreLimits};
-use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{TaskError, TaskHandler};
-use rc_node::sandbox::SandboxTier;
+use rc_node::TaskError;
+use rc_node::handlers::TaskHandler;
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::SandboxTier;
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId};
 use serde_json::json;
 

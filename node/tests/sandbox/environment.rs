@@ -1,7 +1,7 @@
 //! The user that a program runs as, and what it inherits: an unprivileged user, and nothing.
 
 use super::cell::cells;
-use rc_node::sandbox::{SandboxTier, task_user};
+use rc_node_sandbox::{SandboxTier, task_user};
 use serde_json::json;
 
 #[tokio::test]
@@ -69,7 +69,7 @@ say("leads", os.getpgid(0) == os.getpid())
 #[tokio::test]
 #[ignore = "needs Python and sandbox level 2"]
 async fn what_cannot_start_says_so_like_a_shell() {
-    use rc_node::handlers::ErrorClass;
+    use rc_node::ErrorClass;
     for cell in cells().await {
         let error = cell.run(json!({"argv": ["no-such-program-here"]})).await.unwrap_err();
         assert_eq!((error.class, &error.result.unwrap()["return_code"]), (ErrorClass::TaskError, &json!(127)));

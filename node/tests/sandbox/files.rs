@@ -1,7 +1,7 @@
 //! No access to files that were not granted: by name, by link, through `/proc`, or by file descriptor.
 
 use super::cell::{Victim, all_refused, cells};
-use rc_node::sandbox::SandboxTier;
+use rc_node_sandbox::SandboxTier;
 
 #[tokio::test]
 #[ignore = "needs Python and sandbox level 2"]

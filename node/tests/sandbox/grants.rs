@@ -4,12 +4,13 @@
 use std::path::PathBuf;
 
 use super::cell::{SandboxRig, attack, open, quick};
-use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
-use rc_node::sandbox::SandboxTier;
+use rc_node::ErrorClass;
+use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::SandboxTier;
 use serde_json::Value;
 
-async fn ask(cell: &SandboxRig, sandbox: SandboxOptions, script: &str) -> Result<Value, rc_node::handlers::TaskError> {
+async fn ask(cell: &SandboxRig, sandbox: SandboxOptions, script: &str) -> Result<Value, rc_node::TaskError> {
     cell.run_with(TaskLimits { sandbox, ..quick() }, attack(script)).await.1
 }
 

@@ -1,7 +1,8 @@
 //! Limits by control groups: CPU time and memory of all processes of a task together.
 
 use super::cell::{SandboxRig, attack, cells, quick};
-use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
+use rc_node::ErrorClass;
+use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
 use serde_json::json;
 use std::fs;
 use std::path::Path;

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use super::cell::{
     SandboxRig, alive_with, attack, cells, eventually, open, program as program_of_tests, quick, timed_out, token,
 };
-use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, TaskContext, TaskLimits};
-use rc_node::sandbox::{AccessPolicy, ProcessLimits, ProgramSpec, Sandbox, SandboxConfig, SandboxTier};
+use rc_node::{ErrorClass, TaskContext};
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::{AccessPolicy, ProcessLimits, ProgramSpec, Sandbox, SandboxConfig, SandboxTier};
 use serde_json::json;
 
 /// Starts a child, one in its own session, a daemon, and one that ignores all signals that it can.

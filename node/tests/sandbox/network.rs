@@ -5,9 +5,11 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
 use super::cell::{SandboxRig, all_refused, attack, cells, eventually, open, quick, token};
-use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, SandboxOptions, TaskHandler, TaskLimits};
-use rc_node::sandbox::SandboxTier;
+use rc_node::ErrorClass;
+use rc_node::handlers::TaskHandler;
+use rc_node_model::task::limits::{SandboxOptions, TaskLimits};
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::SandboxTier;
 
 #[tokio::test]
 #[ignore = "needs Python and sandbox level 2"]

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::cell::{SandboxRig, attack, cells, eventually, open, token};
-use rc_node::handlers::command::CommandGrants;
-use rc_node::sandbox::{AccessPolicy, LaunchError, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess};
+use rc_node_runner::handlers::command::CommandGrants;
+use rc_node_sandbox::{AccessPolicy, LaunchError, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Prints everything in which an earlier program could show.

@@ -8,7 +8,7 @@ mod room;
 use std::net::TcpListener;
 use std::sync::Mutex;
 
-use rc_node::sandbox::SandboxTier;
+use rc_node_sandbox::SandboxTier;
 use rc_node_software::{InstallError, SoftwareLock, SoftwarePlatform};
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! A mishap while the sandbox starts does not lower its level.
 
 use super::cell::{program, require_tier};
-use rc_node::sandbox::{Sandbox, SandboxConfig, SandboxTier};
+use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier};
 use std::path::PathBuf;
 
 async fn start(program: PathBuf, work_root: PathBuf) -> Sandbox {

@@ -3,8 +3,9 @@
 mod life;
 pub(crate) mod rig;
 
-use rc_node::handlers::{ErrorClass, TaskHandler};
-use rc_node::sandbox::SandboxTier;
+use rc_node::ErrorClass;
+use rc_node::handlers::TaskHandler;
+use rc_node_sandbox::SandboxTier;
 use serde_json::json;
 
 use crate::cell::{alive_with, eventually, quick};

@@ -2,8 +2,8 @@
 
 use crate::fake::{FakeNode, PATIENCE, eventually, serve};
 use hyper::Method;
-use rc_node::api::NodeApi;
-use rc_node::client::{ApiClient, ClientError};
+use rc_node_client::client::{ApiClient, ClientError};
+use rc_node_engine::handle::NodeApi;
 use rc_scheduler::{DeviceId, NewTask, TaskSpec};
 use serde_json::{Value, json};
 
@@ -111,8 +111,9 @@ async fn a_trace_context_comes_in_and_goes_out_as_a_header() {
     client.set_trace(context.parse().ok());
     let echo = || Some(br#"{"task_type":"echo"}"#.to_vec());
     let answer = client.request(Method::POST, "/v1/tasks", echo()).await.expect("accepted");
-    let header =
-        |answer: &rc_node::client::ApiResponse| answer.headers["traceresponse"].to_str().expect("text").to_owned();
+    let header = |answer: &rc_node_client::client::ApiResponse| {
+        answer.headers["traceresponse"].to_str().expect("text").to_owned()
+    };
     let told = header(&answer);
     assert!(told.starts_with("00-4bf92f3577b34da6a3ce929d0e0e4736-") && told.ends_with("-00"), "{told}");
     assert!(!told.contains("00f067aa0ba902b7"), "{told}");

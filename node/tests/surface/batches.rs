@@ -2,7 +2,7 @@
 
 use crate::fake::{ServedFakeNode, serve};
 use hyper::Method;
-use rc_node::client::{ApiClient, ClientError};
+use rc_node_client::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 async fn post(client: &mut ApiClient, path: &str, body: &Value) -> Result<Value, ClientError> {

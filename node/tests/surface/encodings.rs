@@ -4,7 +4,7 @@
 use crate::fake::{ServedFakeNode, serve};
 use hyper::Method;
 use insta::assert_snapshot;
-use rc_node::client::{ApiClient, ClientError};
+use rc_node_client::client::{ApiClient, ClientError};
 use serde_json::Value;
 use std::path::PathBuf;
 

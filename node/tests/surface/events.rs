@@ -2,8 +2,8 @@
 
 use crate::fake::{ATTIC, CELLAR, ServedFakeNode, serve};
 use hyper::Method;
-use rc_node::client::{ApiClient, ClientError};
-use rc_node::events::{EventKind, EventRow};
+use rc_node_client::client::{ApiClient, ClientError};
+use rc_node_model::event::{EventKind, EventRow};
 use rc_scheduler::{DeviceId, MonoTime, TaskId};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};

@@ -4,16 +4,19 @@
 mod member;
 
 use member::peer;
-use rc_node::api::{AppState, NodeApi, SocketServer, serve_socket, socket_frontend};
-use rc_node::driver::{
-    AcceptedTasks, AttemptReport, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation,
-    TaskReport,
-};
-use rc_node::events::EventLog;
+use rc_node::driver::{AcceptedTasks, AttemptReport, DriverError, NodeStatus, PeerReport, TaskReport};
 use rc_node::handlers::OutputStream;
-use rc_node::live::{AttemptProgress, LogEvent};
-use rc_node::metrics::{MetricCounts, MetricsReport};
-use rc_node::stats::{GroupBy, PeriodCounts, SparseHistogram, StatsAsk, StatsReport, TaskTally};
+use rc_node_engine::handle::NodeApi;
+use rc_node_model::explanation::TaskExplanation;
+use rc_node_model::log_event::{AttemptProgress, LogEvent};
+use rc_node_model::reports::{HistoryRow, LeaveProgress};
+use rc_node_model::stats::histogram::SparseHistogram;
+use rc_node_model::stats::report::{StatsAsk, StatsReport};
+use rc_node_model::stats::tally::{GroupBy, PeriodCounts, TaskTally};
+use rc_node_pages::BuiltInManual;
+use rc_node_server::{AppState, SocketServer, serve_socket, socket_frontend};
+use rc_node_telemetry::events::EventLog;
+use rc_node_telemetry::metrics::{MetricCounts, MetricsReport};
 pub use rc_rig::eventually::{PATIENCE, eventually};
 use rc_scheduler::{
     AttemptOutcome, BatchFound, BatchId, Capacity, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass,
@@ -68,7 +71,8 @@ pub async fn serve() -> ServedFakeNode {
     let dir = tempfile::tempdir().expect("a directory");
     let (app, stopped) = AppState::new(fake.clone());
     let socket = dir.path().join("node.sock");
-    let server = serve_socket(&socket, socket_frontend(app.clone()), stopped.clone()).await.expect("a socket");
+    let server =
+        serve_socket(&socket, socket_frontend(app.clone(), &BuiltInManual), stopped.clone()).await.expect("a socket");
     ServedFakeNode { fake, app, dir, stopped, _server: server }
 }
 

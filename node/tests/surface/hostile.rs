@@ -1,7 +1,9 @@
 //! The HTTP port against strangers, browsers and invalid requests.
 
 use crate::fake::{PATIENCE, ServedFakeNode, serve};
-use rc_node::api::{ApiToken, HttpServer, TOKEN_FILE, serve_http, tcp_frontend};
+use rc_node_config::paths::TOKEN_FILE;
+use rc_node_pages::BuiltInManual;
+use rc_node_server::{ApiToken, HttpServer, serve_http, tcp_frontend};
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
@@ -22,7 +24,7 @@ async fn open() -> Port {
 async fn open_with(tasks_without_token: bool) -> Port {
     let served = serve().await;
     let token = ApiToken::load_or_create(served.dir.path()).expect("a token").open_tasks(tasks_without_token);
-    let routes = tcp_frontend(served.app.clone(), token);
+    let routes = tcp_frontend(served.app.clone(), token, &BuiltInManual);
     let address = "127.0.0.1:0".parse().expect("an address");
     let server = serve_http(address, routes, served.stopped.clone()).await.expect("a port");
     let token = fs::read_to_string(served.dir.path().join(TOKEN_FILE)).expect("a token");

@@ -3,7 +3,7 @@
 
 use crate::fake::serve;
 use hyper::Method;
-use rc_node::client::ApiClient;
+use rc_node_client::client::ApiClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 

@@ -1,9 +1,10 @@
 //! The web page over raw HTTP: who gets in, and what a signed-in browser may do.
 
 use crate::fake::{PATIENCE, ServedFakeNode, serve};
-use rc_node::api::{ApiToken, HttpServer, serve_http, tcp_frontend};
-use rc_node::client::ApiClient;
-use rc_node::config::PageReach;
+use rc_node_client::client::ApiClient;
+use rc_node_config::PageReach;
+use rc_node_pages::BuiltInManual;
+use rc_node_server::{ApiToken, HttpServer, serve_http, tcp_frontend};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -17,8 +18,9 @@ async fn open(reach: PageReach) -> Page {
     let served = serve().await;
     let token = ApiToken::load_or_create(served.dir.path()).expect("a token");
     let address = "127.0.0.1:0".parse().expect("an address");
-    let server =
-        serve_http(address, tcp_frontend(served.app.clone(), token), served.stopped.clone()).await.expect("a port");
+    let server = serve_http(address, tcp_frontend(served.app.clone(), token, &BuiltInManual), served.stopped.clone())
+        .await
+        .expect("a port");
     served.app.open_page(reach, server.address(), false, served.dir.path());
     Page { served, server }
 }

@@ -2,7 +2,7 @@
 
 use crate::fake::serve;
 use hyper::Method;
-use rc_node::client::{ApiClient, ClientError};
+use rc_node_client::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use crate::fake::serve;
 use hyper::Method;
 use insta::assert_snapshot;
-use rc_node::client::{ApiClient, ClientError};
+use rc_node_client::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 const API: &str = include_str!("../../daemon/server/src/openapi.json");
@@ -87,7 +87,7 @@ fn in_the_configuration_file() {
     let path = dir.path().join("config.toml");
     let refusal = |text: &str| {
         std::fs::write(&path, text).expect("a file");
-        rc_node::config::read_file(&path, true).err().map(|error| error.to_string())
+        rc_node_config::read_file(&path, true).err().map(|error| error.to_string())
     };
     let listed = refusal("something = 1").expect("an unknown key");
     let keys: Vec<_> = listed.split('`').skip(3).step_by(2).collect();

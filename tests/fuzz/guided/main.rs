@@ -8,6 +8,9 @@ mod http;
 #[cfg(feature = "node")]
 #[path = "../targets/node.rs"]
 mod node;
+#[cfg(feature = "node")]
+#[path = "../targets/parsers.rs"]
+mod parsers;
 #[path = "../targets/protocol.rs"]
 mod protocol;
 

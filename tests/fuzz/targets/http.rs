@@ -4,13 +4,15 @@
 use super::Target;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Request, header};
-use rc_node::api::{AppState, NodeApi, socket_frontend};
-use rc_node::driver::{
-    AcceptedTasks, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation, TaskReport,
-};
-use rc_node::live::{AttemptProgress, LogEvent};
-use rc_node::metrics::MetricsReport;
-use rc_node::stats::{StatsAsk, StatsReport};
+use rc_node::driver::{AcceptedTasks, DriverError, NodeStatus, PeerReport, TaskReport};
+use rc_node_engine::handle::NodeApi;
+use rc_node_model::explanation::TaskExplanation;
+use rc_node_model::log_event::{AttemptProgress, LogEvent};
+use rc_node_model::reports::{HistoryRow, LeaveProgress};
+use rc_node_model::stats::report::{StatsAsk, StatsReport};
+use rc_node_pages::BuiltInManual;
+use rc_node_server::{AppState, socket_frontend};
+use rc_node_telemetry::metrics::MetricsReport;
 use rc_scheduler::{BatchFound, BatchId, DeviceId, NewTask, Status, TaskId};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -128,7 +130,7 @@ fn request(bytes: &[u8]) {
     }
     // An invalid request is refused before it reaches a route.
     let Ok(request) = built.body(Body::from(Bytes::copy_from_slice(body))) else { return };
-    let service = socket_frontend(AppState::new(EmptyNode).0);
+    let service = socket_frontend(AppState::new(EmptyNode).0, &BuiltInManual);
     let answered = runtime.block_on(async {
         tokio::time::timeout(ANSWER_TIME_MAX, async {
             let answer = service.answer(request).await;

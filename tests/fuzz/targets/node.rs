@@ -1,8 +1,9 @@
 //! Input that a node gets from peers, workers, tasks, clients and files.
 
 use super::Target;
-use rc_node::handlers::script::ScriptHandler;
-use rc_node::handlers::{OutputStream, TaskContext, TaskError, TaskHandler};
+use rc_node::handlers::{OutputStream, TaskHandler};
+use rc_node::{TaskContext, TaskError};
+use rc_node_runner::handlers::script::ScriptHandler;
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
 
@@ -11,7 +12,7 @@ pub fn all() -> Vec<Target> {
         Target { name: "script_output", run: script_output, seeds: outputs, weight: 1 },
         Target { name: "wasi_pointers", run: wasi_pointers, seeds: pointers, weight: 10 },
     ];
-    let others = rc_node::parsers::ALL.iter().chain(rc_p2p::parsers::ALL);
+    let others = super::parsers::ALL.iter().chain(rc_p2p::parsers::ALL);
     all.extend(others.map(|(name, run)| {
         let weight = if ["wasm_module", "http_answer", "invitation"].contains(name) { 4 } else { 1 };
         Target { name, run: *run, seeds: seeds_of(name), weight }
@@ -118,7 +119,7 @@ fn wasi_pointers(bytes: &[u8]) {
         if ty == 'I' { word } else { i64::from(word as i32) }
     });
     let args: Vec<i64> = (0..WORDS).map(number).chain(parameters).collect();
-    if let Some(values) = rc_node::handlers::wasm::fuzz_call(wasi_module(), name, &args) {
+    if let Some(values) = rc_node_runner::handlers::wasm::fuzz_call(wasi_module(), name, &args) {
         assert!(values[0].as_i64().is_some_and(|errno| (0..77).contains(&errno)), "{name}: {values:?}");
     }
 }

@@ -97,6 +97,7 @@ impl NodeHandle {
     }
 
     /// Summarises the cluster's tasks of a period, as far as devices that answer still store their records.
+    #[doc(hidden)]
     pub async fn stats(&self, ask: StatsAsk) -> Result<StatsReport, DriverError> {
         self.subsystems.counter.ask_all(ask, self.peers().await?).await
     }
@@ -160,42 +161,49 @@ impl NodeHandle {
     }
 
     /// The owner's policy of this device.
+    #[doc(hidden)]
     #[must_use]
     pub const fn policy(&self) -> &PolicyHandle {
         &self.subsystems.policy
     }
 
     /// Sends orders to the other devices of the cluster.
+    #[doc(hidden)]
     #[must_use]
     pub const fn orders(&self) -> &OrderSender {
         &self.subsystems.orders
     }
 
     /// Invites other devices to the cluster.
+    #[doc(hidden)]
     #[must_use]
     pub const fn invitations(&self) -> &InvitationIssuer {
         &self.subsystems.invitations
     }
 
     /// Signs the statements about the cluster's membership.
+    #[doc(hidden)]
     #[must_use]
     pub const fn registrar(&self) -> &MembershipRegistrar {
         &self.subsystems.registrar
     }
 
     /// This device's name in the cluster.
+    #[doc(hidden)]
     #[must_use]
     pub const fn name(&self) -> &DeviceName {
         &self.subsystems.name
     }
 
     /// Asks the other devices how they see this one.
+    #[doc(hidden)]
     #[must_use]
     pub const fn checkup(&self) -> &Checkup {
         &self.subsystems.checkup
     }
 
     /// How well this device isolates commands.
+    #[doc(hidden)]
     #[must_use]
     pub fn sandbox(&self) -> &SandboxReport {
         self.subsystems.permissions.sandbox()

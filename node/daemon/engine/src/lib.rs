@@ -25,7 +25,6 @@ pub mod node;
 mod notifications;
 pub mod operations;
 mod permissions;
-mod released;
 pub mod schedules;
 pub mod secrets;
 pub mod services;

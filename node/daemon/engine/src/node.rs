@@ -24,7 +24,6 @@ use rc_node_config::NodeConfig;
 use rc_p2p::Multiaddr;
 use rc_scheduler::DeviceId;
 use start::AssembledNode;
-use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -40,38 +39,19 @@ pub struct Node {
     listening: watch::Receiver<Vec<Multiaddr>>,
 }
 
-/// The options that the program adds to a [`NodeConfig`], which can get no further fields.
-#[doc(hidden)]
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct StartOptions {
-    /// Further files to keep from tasks.
-    pub private: Vec<PathBuf>,
-    /// The owner has chosen the number of tasks at once, so it also limits replicas.
-    pub has_task_limit: bool,
-}
-
 impl Node {
     /// Starts a node, within a tokio runtime with all its features.
     ///
     /// # Errors
     /// See [`NodeError`]; nothing is left running then.
-    pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
-        let options = StartOptions { has_task_limit: config.has_task_limit(), ..StartOptions::default() };
-        Self::start_with(config, options).await
-    }
-
-    /// The same with further options.
-    ///
-    /// Each crate that awaits an `async fn` compiles its body, which here is the whole node. The box prevents that.
-    #[doc(hidden)]
+    // Each crate that awaits an `async fn` compiles its body, which here is the whole node. The box prevents that.
     #[inline(never)]
-    pub fn start_with(config: NodeConfig, options: StartOptions) -> BoxFuture<'static, Result<Self, NodeError>> {
-        Box::pin(Self::assemble_and_spawn(config, options))
+    pub fn start(config: NodeConfig) -> BoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::assemble_and_spawn(config))
     }
 
-    async fn assemble_and_spawn(mut config: NodeConfig, options: StartOptions) -> Result<Self, NodeError> {
-        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config, options).await?;
+    async fn assemble_and_spawn(mut config: NodeConfig) -> Result<Self, NodeError> {
+        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
         let runners = runners::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {
@@ -91,6 +71,7 @@ impl Node {
     }
 
     /// The operations of the API, such as those on schedules. Like a handle, the result keeps the node running.
+    #[doc(hidden)]
     #[must_use]
     pub fn operations(&self) -> ClusterOperations<NodeHandle> {
         ClusterOperations::new(self.handle())
@@ -102,7 +83,7 @@ impl Node {
         self.id
     }
 
-    /// The name with which this device was started; [`NodeHandle::name`] tells the present one.
+    /// The name with which this device was started; [`NodeHandle::status`] tells the present one.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name

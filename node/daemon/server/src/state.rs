@@ -54,12 +54,6 @@ impl<N: NodeApi> AppState<N> {
         (Self(Arc::new(shared)), stopped)
     }
 
-    /// Submits the tasks of the schedules that this device stores, until the node stops. A real node does that by
-    /// itself; then this only waits until it stops.
-    pub async fn run_schedules(self) {
-        self.schedules().run_schedules().await;
-    }
-
     /// Opens the web page on the HTTP port `address`.
     pub fn open_page(&self, reach: PageReach, address: SocketAddr, is_encrypted: bool, data_dir: &Path) {
         self.0.page.open(reach, address, is_encrypted, data_dir);

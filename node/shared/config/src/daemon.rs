@@ -25,15 +25,13 @@ pub struct DaemonConfig {
     pub file: Option<PathBuf>,
     /// Whether the program starts the node again when a client asks for that.
     pub can_restart: bool,
-    /// Whether the owner has set the number of tasks at once.
-    pub has_task_limit: bool,
 }
 
 impl DaemonConfig {
     /// A node in another program: it has a socket, but no HTTP port.
     #[must_use]
     pub fn embedded(node: NodeConfig) -> Self {
-        Self { http: HttpSetting::Off, has_task_limit: node.has_task_limit(), ..Self::new(node) }
+        Self { http: HttpSetting::Off, ..Self::new(node) }
     }
 
     /// Default values for everything except the node.
@@ -49,7 +47,6 @@ impl DaemonConfig {
             log_format: LogFormat::Text,
             file: None,
             can_restart: false,
-            has_task_limit: false,
         }
     }
 }

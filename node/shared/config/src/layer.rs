@@ -205,7 +205,7 @@ settings! {
     max_concurrent_tasks: u32 = "RC_NODE_MAX_CONCURRENT_TASKS"
         => |to, number| {
             to.node.max_concurrent_tasks = values::count("max-concurrent-tasks", *number, 1_024)?;
-            to.has_task_limit = true;
+            to.node.is_task_limit_stated = true;
         },
 
     /// Stop every task after this long, whatever its own timeout is, e.g. 12h [default: never]
@@ -319,7 +319,6 @@ settings! {
 impl SettingsLayer {
     /// Validates a merged layer and adds the defaults. `host_name` is the default for the device's name, unless its
     /// user has renamed it.
-    #[doc(hidden)]
     pub fn resolve(mut self, data_dir: PathBuf, host_name: Option<String>) -> Result<DaemonConfig, SettingsError> {
         self.name.get_or_insert_with(|| saved_name(&data_dir).or(host_name).unwrap_or_else(|| "device".to_owned()));
         let mut config = DaemonConfig::new(NodeConfig::new(data_dir, ""));

@@ -55,6 +55,7 @@ pub(super) fn tasks_for(role: Role, cores: u32, memory_bytes: impl FnOnce() -> O
 
 /// Everything `Node::start` needs. [`NodeConfig::new`] has the defaults, which `rc-node --help` shows.
 #[derive(Clone)]
+#[non_exhaustive]
 pub struct NodeConfig {
     /// Directory of identity, cluster secret and log. Created for this user only, if it does not exist.
     pub data_dir: PathBuf,
@@ -99,6 +100,8 @@ pub struct NodeConfig {
     pub forward: Vec<rc_node_model::serve::ForwardRule>,
     /// Number of tasks at once.
     pub max_concurrent_tasks: u32,
+    /// A setting states that number, even if it equals the default.
+    pub(super) is_task_limit_stated: bool,
     /// Longest run of a task on this device, whatever the task says. Default: no limit.
     pub max_task_time: Option<Duration>,
     /// Most disk space for the files of one command, in bytes. Default: no limit but the free space, of which some is
@@ -130,7 +133,7 @@ pub struct NodeConfig {
     pub notify: bool,
     /// Further task types; they need not be in `allow`.
     pub handlers: Vec<Arc<dyn TaskHandler>>,
-    /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
+    /// Further task types, each implemented by a program with arguments.
     pub scripts: BTreeMap<String, Vec<String>>,
     /// The types among `scripts` whose processes stay for further tasks, each with the time for which an idle one does.
     pub warm_scripts: BTreeMap<String, Duration>,
@@ -141,6 +144,9 @@ pub struct NodeConfig {
     /// The program to start for worker processes and commands; it must call `rc_node::worker_main`. Default: this
     /// program.
     pub worker_program: Option<PathBuf>,
+    /// Files to keep from tasks, besides the data directory.
+    #[doc(hidden)]
+    pub private_paths: Vec<PathBuf>,
 }
 
 /// The owner's settings for the software that tasks name.
@@ -171,10 +177,10 @@ pub struct PolicySources {
 }
 
 impl NodeConfig {
-    /// Whether the number of tasks at once differs from the default.
+    /// Whether the owner has chosen the number of tasks at once, so that it also limits replicas.
     #[doc(hidden)]
     pub fn has_task_limit(&self) -> bool {
-        self.max_concurrent_tasks != tasks_default(self.role)
+        self.is_task_limit_stated || self.max_concurrent_tasks != tasks_default(self.role)
     }
 
     /// The permissions beyond the harmless task types.
@@ -218,6 +224,7 @@ impl NodeConfig {
             http_allow: Vec::new(),
             forward: Vec::new(),
             max_concurrent_tasks: tasks_default(role_default()),
+            is_task_limit_stated: false,
             max_task_time: None,
             max_task_disk: None,
             keep_failed_time: Duration::from_secs(48 * 3_600),
@@ -237,6 +244,7 @@ impl NodeConfig {
             hooks: None,
             otlp: None,
             worker_program: None,
+            private_paths: Vec::new(),
         }
     }
 }

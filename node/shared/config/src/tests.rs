@@ -11,8 +11,8 @@ fn env(pairs: &'static [(&'static str, &'static str)]) -> impl Fn(&'static str) 
     }
 }
 
-fn resolve(layer: SettingsLayer) -> Result<NodeSettings, SettingsError> {
-    NodeSettings::resolve(layer, PathBuf::from("/d"), Some("host".into()))
+fn resolve(layer: SettingsLayer) -> Result<DaemonConfig, SettingsError> {
+    layer.resolve(PathBuf::from("/d"), Some("host".into()))
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn flags_win_over_environment_over_file_over_defaults() {
     ]))
     .expect("valid");
     let file: SettingsLayer = toml::from_str("name = \"by-file\"\ntags = [\"c\"]\nrole = \"mobile\"").expect("valid");
-    let settings = resolve(flags.over(vars).over(file)).expect("valid");
+    let settings = resolve(flags.over(vars).over(file)).expect("valid").node;
     assert_eq!(settings.name, "by-flag");
     assert_eq!(settings.tags, ["a".to_owned(), "b".to_owned()].into());
     assert_eq!(settings.sensors, ["camera".to_owned(), "gps".to_owned()].into());
@@ -35,7 +35,7 @@ fn flags_win_over_environment_over_file_over_defaults() {
     assert_eq!(settings.max_concurrent_tasks, 2);
     assert!(!settings.mdns);
     let settings = resolve(SettingsLayer::default()).expect("defaults are valid");
-    assert_eq!((settings.name.as_str(), settings.max_concurrent_tasks), ("host", 5));
+    assert_eq!((settings.node.name.as_str(), settings.node.max_concurrent_tasks), ("host", 5));
     assert!(matches!(settings.http, HttpSetting::On { chosen: false, .. }));
 }
 
@@ -93,11 +93,12 @@ fn addresses_become_multiaddrs() {
         ..SettingsLayer::default()
     })
     .expect("valid");
+    let texts = |addresses: &[rc_p2p::Multiaddr]| Vec::from_iter(addresses.iter().map(ToString::to_string));
     assert_eq!(
-        settings.listen,
+        texts(&settings.node.listen),
         ["/ip4/0.0.0.0/tcp/4001", "/ip6/::/tcp/4001", "/ip4/127.0.0.1/tcp/0", "/ip6/::1/tcp/5"]
     );
-    assert_eq!(settings.peers, ["/ip4/10.0.0.2/udp/4/quic-v1"]);
+    assert_eq!(texts(&settings.node.peers), ["/ip4/10.0.0.2/udp/4/quic-v1"]);
     let address = "127.0.0.1:9000".parse().expect("valid");
     assert_eq!(settings.http, HttpSetting::On { address, chosen: true });
 }
@@ -149,7 +150,7 @@ fn the_owners_limits_are_read_from_file_and_flags_and_checked() {
                 [policy.temp]\nmax = \"45\"";
     let file: SettingsLayer = toml::from_str(file).expect("valid");
     let vars = read_env(&env(&[("RC_NODE_POLICY", "cpu.max=50; windows=01:00-02:00,03:00-04:00")])).expect("valid");
-    let says = resolve(vars.over(file)).expect("valid").policy;
+    let says = resolve(vars.over(file)).expect("valid").node.policy.expect("a policy");
     let text = |key, text: &str| (key, text.to_owned());
     let expected = [
         text(LimitKey::BatteryMin, "30"),

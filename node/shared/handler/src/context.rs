@@ -128,6 +128,7 @@ pub struct TaskContext {
 
 impl TaskContext {
     /// A context for an attempt. `sink` receives progress and output as they come.
+    #[doc(hidden)]
     pub fn new(info: TaskInfo, limits: TaskLimits, cancel: CancellationToken, sink: Option<Arc<dyn TaskSink>>) -> Self {
         let unknown = || AtomicU64::new(UNKNOWN);
         let stop_grace_ms = AtomicU64::new(millis(limits.stop_grace));
@@ -158,6 +159,7 @@ impl TaskContext {
     }
 
     /// Adds access to the node's blobs. Has an effect only before the context is cloned.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_blobs(mut self, blobs: Option<Arc<dyn BlobAccess>>) -> Self {
         if let Some(shared) = Arc::get_mut(&mut self.shared) {
@@ -309,11 +311,13 @@ impl TaskContext {
     }
 
     /// The token behind [`cancelled`](Self::cancelled), to pass to other tasks.
+    #[doc(hidden)]
     pub fn cancel_token(&self) -> &CancellationToken {
         &self.shared.cancel
     }
 
     /// Time that the task's processes have to end by themselves after the attempt is cancelled.
+    #[doc(hidden)]
     pub fn stop_grace(&self) -> Duration {
         Duration::from_millis(self.shared.stop_grace_ms.load(Ordering::Relaxed))
     }
@@ -382,6 +386,7 @@ impl TaskContext {
 
     /// Whether the readers of the output keep up. While this is `false`, a handler should wait briefly before writing
     /// more, or output may be dropped before it is read.
+    #[doc(hidden)]
     pub fn has_room(&self) -> bool {
         self.shared.sink.as_ref().is_none_or(|sink| sink.has_room())
     }
@@ -394,6 +399,7 @@ impl TaskContext {
     }
 
     /// Reports usage while the task runs. The final metrics come from [`add_usage`](Self::add_usage).
+    #[doc(hidden)]
     pub fn seen_usage(&self, usage: ResourceUsage) {
         if let Some(sink) = &self.shared.sink {
             sink.usage(usage);
@@ -402,32 +408,38 @@ impl TaskContext {
 
     /// Says that the error which the handler is about to return is this device's fault: the task goes to another device
     /// and keeps its attempts. `None` takes it back.
+    #[doc(hidden)]
     pub fn set_device_fault(&self, fault: Option<DeviceFault>) {
         *locked(&self.shared.device_fault) = fault;
     }
 
     /// Whether the error is this device's fault.
+    #[doc(hidden)]
     pub fn device_fault(&self) -> Option<DeviceFault> {
         *locked(&self.shared.device_fault)
     }
 
     /// Says that the error which the handler is about to return follows from a limit that the task asked for: it would
     /// fail everywhere, so it is not retried.
+    #[doc(hidden)]
     pub fn set_over_own_limit(&self) {
         self.shared.over_own_limit.store(true, Ordering::Relaxed);
     }
 
     /// Whether the task exceeded a limit that it asked for.
+    #[doc(hidden)]
     pub fn is_over_own_limit(&self) -> bool {
         self.shared.over_own_limit.load(Ordering::Relaxed)
     }
 
     /// The output kept so far, stdout and stderr.
+    #[doc(hidden)]
     pub fn captured(&self) -> (CapturedOutput, CapturedOutput) {
         self.lock_output().clone()
     }
 
     /// Adds resource usage: CPU times add up, and the largest memory value is kept.
+    #[doc(hidden)]
     pub fn add_usage(&self, usage: ResourceUsage) {
         let order = Ordering::Relaxed;
         if let Some(more) = usage.cpu_micros {
@@ -442,6 +454,7 @@ impl TaskContext {
     }
 
     /// The resources used so far.
+    #[doc(hidden)]
     pub fn usage(&self) -> ResourceUsage {
         let known = |value: &AtomicU64| Some(value.load(Ordering::Relaxed)).filter(|v| *v != UNKNOWN);
         ResourceUsage { cpu_micros: known(&self.shared.cpu_micros), memory_bytes_max: known(&self.shared.memory_bytes) }

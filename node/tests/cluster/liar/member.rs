@@ -3,8 +3,8 @@
 
 use super::super::support::{eventually, until};
 use rc_node::driver::NodeHandle;
-use rc_node::identity::device_id;
 use rc_node::node::Node;
+use rc_node_streams::network::device_id;
 use rc_p2p::{EventReceiver, JoinTicket, NetworkClient, NetworkEvent, PeerId};
 use rc_scheduler::{
     ClosedFact, DeviceId, Epoch, Fact, FactsFrame, Heartbeat, Incarnation, LeaseEnd, LeasedFact, PROTOCOL_VERSION,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use rc_node::sandbox::SandboxTier;
+use rc_node_sandbox::SandboxTier;
 use rc_node_software::SoftwareLock;
 use rc_scheduler::DeviceFault;
 use serde_json::json;

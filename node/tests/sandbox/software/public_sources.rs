@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use rc_node::sandbox::SandboxTier;
+use rc_node_sandbox::SandboxTier;
 use rc_node_software::{PackageSources, SoftwareLock, SoftwarePlatform};
 
 use super::rig::{DeviceHome, TIERS, TestDirectory};

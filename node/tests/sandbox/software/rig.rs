@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use rc_node::handlers::command::{CommandGrants, CommandHandler};
-use rc_node::handlers::{TaskContext, TaskError, TaskHandler, TaskInfo};
-use rc_node::sandbox::{Sandbox, SandboxConfig, SandboxTier};
-use rc_node_runner::handlers::command::WarmPool;
+use rc_node::handlers::TaskHandler;
+use rc_node::{TaskContext, TaskError};
+use rc_node_handler::TaskInfo;
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, WarmPool};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_sandbox::removal::remove_path;
+use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier};
 use rc_node_software::{
     EnvironmentSettings, EnvironmentStore, InstallError, LockSection, LockedPackage, SoftwareLock, SoftwarePlatform,
 };

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use rc_node::sandbox::SandboxTier;
 use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
+use rc_node_sandbox::SandboxTier;
 use rc_node_software::{InstallError, SoftwareLock};
 
 use super::POST_LINK;

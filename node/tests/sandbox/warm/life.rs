@@ -1,6 +1,6 @@
 //! The reasons for which a warm process ends, and what stays as long as it does.
 
-use rc_node::handlers::ErrorClass;
+use rc_node::ErrorClass;
 use rc_scheduler::{Blocked, Capacity};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;

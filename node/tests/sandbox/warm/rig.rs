@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rc_node::blobs::{BlobRepository, StoreLimits};
-use rc_node::handlers::command::{CommandGrants, CommandHandler};
-use rc_node::handlers::{TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
-use rc_node::sandbox::SandboxTier;
-use rc_node_runner::handlers::command::WarmPool;
+use rc_node::handlers::TaskHandler;
+use rc_node::{TaskContext, TaskError};
+use rc_node_handler::TaskInfo;
+use rc_node_model::task::limits::TaskLimits;
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, WarmPool};
 use rc_node_runner::warm_state::WarmState;
+use rc_node_sandbox::SandboxTier;
+use rc_node_store::blobs::{BlobRepository, StoreLimits};
 use rc_scheduler::Capacity;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;

@@ -16,18 +16,21 @@ use tokio::sync::{broadcast, mpsc};
 
 impl NodeHandle {
     /// The blobs of this node.
+    #[doc(hidden)]
     #[must_use]
     pub const fn blobs(&self) -> &BlobRepository {
         self.driver.blobs()
     }
 
     /// The last events, also for listeners that reconnect.
+    #[doc(hidden)]
     #[must_use]
     pub const fn events(&self) -> &EventLog {
         self.driver.events()
     }
 
     /// Subscribes to events. A reader that is too slow misses the oldest ones and is told how many.
+    #[doc(hidden)]
     #[must_use]
     pub fn watch(&self) -> broadcast::Receiver<SchedulerEvent> {
         self.driver.watch()
@@ -50,6 +53,7 @@ impl NodeHandle {
 
     /// Assigns trace ids. With a `context`, all tasks join the submitter's trace. Without one, the tasks of a batch share a
     /// new trace, and every other task gets its own. [`NodeHandle::submit`] assigns ids to tasks that have none.
+    #[doc(hidden)]
     pub fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
         self.driver.trace(tasks, context);
     }
@@ -81,17 +85,20 @@ impl NodeHandle {
     }
 
     /// Lists the cluster's open tasks of one type, without payloads; and the members that did not answer.
+    #[doc(hidden)]
     pub async fn open_of(&self, task_type: String) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
         self.driver.open_of(task_type).await
     }
 
     /// The state of a batch's tasks, with the ids of those that have one of the statuses in `which` and of the first
     /// one; and the members that did not answer.
+    #[doc(hidden)]
     pub async fn batch(&self, batch: BatchId, which: Vec<Status>) -> Result<(BatchFound, Vec<DeviceId>), DriverError> {
         self.driver.batch(batch, which).await
     }
 
     /// The cluster's batches, newest first, each with the number of its tasks; and the members that did not answer.
+    #[doc(hidden)]
     pub async fn batches(&self, limit: u32) -> Result<BatchList, DriverError> {
         self.driver.batches(limit).await
     }
@@ -100,6 +107,7 @@ impl NodeHandle {
     ///
     /// # Errors
     /// See [`DriverError`].
+    #[doc(hidden)]
     pub async fn explain(&self, task: TaskId) -> Result<TaskExplanation, DriverError> {
         self.driver.explain(task).await
     }
@@ -109,6 +117,7 @@ impl NodeHandle {
     ///
     /// # Errors
     /// See [`DriverError`]: [`NodeHandle::submit`] would refuse the tasks as well. Does not check for blobs.
+    #[doc(hidden)]
     pub async fn plan(&self, tasks: Vec<NewTask>) -> Result<Vec<TaskExplanation>, DriverError> {
         self.driver.plan(tasks).await
     }
@@ -142,6 +151,7 @@ impl NodeHandle {
     }
 
     /// The metrics of this device.
+    #[doc(hidden)]
     pub async fn metrics(&self) -> Result<Box<MetricsReport>, DriverError> {
         self.driver.metrics().await
     }
@@ -165,6 +175,7 @@ impl NodeHandle {
     ///
     /// # Errors
     /// As [`NodeHandle::task`].
+    #[doc(hidden)]
     pub async fn logs(&self, task: TaskId, stay: bool) -> Result<mpsc::Receiver<LogEvent>, DriverError> {
         self.driver.logs(task, stay).await
     }
@@ -173,6 +184,7 @@ impl NodeHandle {
     ///
     /// # Errors
     /// As [`NodeHandle::task`].
+    #[doc(hidden)]
     pub async fn live_state(&self, task: TaskId) -> Result<Option<AttemptProgress>, DriverError> {
         self.driver.live_state(task).await
     }

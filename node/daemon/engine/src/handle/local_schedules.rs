@@ -34,8 +34,6 @@ pub struct LocalSchedules {
 pub(crate) struct ScheduleSignals {
     /// Notified when a schedule was stored through this node.
     pub(crate) stored: Notify,
-    /// Held by the runner, so that there is only one.
-    pub(crate) running: Mutex<()>,
     /// Held while a user starts a run.
     pub(crate) starting: Mutex<()>,
 }
@@ -115,6 +113,7 @@ impl TaskObserver for ScheduleWatch {
 
 impl NodeHandle {
     /// The schedules that this device stores; waits until there is one.
+    #[doc(hidden)]
     pub async fn schedules(&self) -> Result<LocalSchedules, DriverError> {
         self.driver.call(|driver, to| wait_for_stored(driver, SCHEDULE_KEPT_AS, to)).await
     }

@@ -29,6 +29,7 @@ impl NodeHandle {
 
     /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing
     /// is. Nothing happens if no other device is online to take over, unless `force` is set.
+    #[doc(hidden)]
     pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
         let own_volumes = async || if force { Vec::new() } else { self.volumes().only_here(&self.volume_host()).await };
         let has_obstacle = own_volumes().await.iter().any(|(_, may_pass_on)| !may_pass_on);

@@ -1,6 +1,5 @@
 //! Prepares this device for work when the node starts: measures it, and creates its sandbox, task types and policy.
 
-use super::StartOptions;
 use super::wiring;
 use crate::handle::NodeSubsystems;
 use crate::permissions::handler_factory::{GrantedHandlers, HandlerFactory, HandlerHubs, HandlerParts};
@@ -51,12 +50,7 @@ pub(crate) struct DeviceMonitor {
 
 impl LocalDevice {
     /// `is_alone` says that the cluster has no other member, which allows more task types.
-    pub(crate) async fn prepare(
-        config: &mut NodeConfig,
-        StartOptions { private, has_task_limit }: StartOptions,
-        keypair: &Keypair,
-        is_alone: bool,
-    ) -> Result<Self, NodeError> {
+    pub(crate) async fn prepare(config: &mut NodeConfig, keypair: &Keypair, is_alone: bool) -> Result<Self, NodeError> {
         let secrets = vault(config, keypair).await?;
         let mut alone = BTreeSet::new();
         if is_alone {
@@ -78,6 +72,7 @@ impl LocalDevice {
             secrets: Arc::clone(&secrets),
             hubs: HandlerHubs::default(),
         };
+        let private = config.private_paths.clone();
         let mut factory = HandlerFactory::new(parts.clone(), &config.data_dir, private, alone.clone(), failing);
         let handlers = factory.build(config.clone()).await?;
         let HandlerParts { name, hubs, .. } = parts;
@@ -87,7 +82,7 @@ impl LocalDevice {
         sampler.set_sandbox_level(handlers.offer.sandbox_level);
         sampler.capabilities().clone_into(&mut *unpoisoned(latest.write()));
         let speed = speed.await?;
-        let owner = owner(config, has_task_limit, speed, handlers.offer.clone());
+        let owner = owner(config, speed, handlers.offer.clone());
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
         published.set(&first);
@@ -149,7 +144,7 @@ async fn vault(config: &NodeConfig, keypair: &Keypair) -> Result<Arc<SecretVault
     Ok(tokio::task::spawn_blocking(move || Arc::new(SecretVault::open(dir, identity, accepts))).await?)
 }
 
-fn owner(config: &NodeConfig, has_task_limit: bool, speed: Option<SpeedMeter>, offer: GrantedOffer) -> OwnerSettings {
+fn owner(config: &NodeConfig, speed: Option<SpeedMeter>, offer: GrantedOffer) -> OwnerSettings {
     OwnerSettings {
         name: config.name.clone(),
         role: config.role,
@@ -158,7 +153,7 @@ fn owner(config: &NodeConfig, has_task_limit: bool, speed: Option<SpeedMeter>, o
         bandwidth_kbps: config.bandwidth_mbps.map(|mbps| u64::from(mbps) * 1_000),
         speed_permille: speed.map_or(config.speed_percent.unwrap_or(0).saturating_mul(10), |meter| meter.permille()),
         max_concurrent_tasks: config.max_concurrent_tasks,
-        has_task_limit,
+        has_task_limit: config.has_task_limit(),
         offer,
     }
 }

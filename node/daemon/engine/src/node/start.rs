@@ -1,6 +1,5 @@
 //! Builds a node in stages, and connects them: log, device, scheduler, network, subsystems and driver.
 
-use super::StartOptions;
 use super::boot::{self, RestoredNode};
 use super::local_device::LocalDevice;
 use super::preparer::NodePreparer;
@@ -91,14 +90,14 @@ struct StartedNetwork {
 }
 
 /// Starts everything but the driver.
-pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> Result<AssembledNode, NodeError> {
+pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, NodeError> {
     check_webhook(config).map_err(|why| NodeError::AlertWebhook { why })?;
     let mut boot = boot::open(&config.data_dir).await?;
     let secret = identity::load_or_create_cluster(&config.data_dir)?;
     let keypair = identity::load_or_create(&config.data_dir)?;
     let id = device_id(&keypair.public().to_peer_id());
     rc_node_telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
-    let device = LocalDevice::prepare(config, options, &keypair, boot.durable.members.len() <= 1).await?;
+    let device = LocalDevice::prepare(config, &keypair, boot.durable.members.len() <= 1).await?;
 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;

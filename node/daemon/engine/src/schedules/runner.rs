@@ -55,9 +55,7 @@ struct ScheduleRunner {
 
 impl<N: NodeApi> ScheduleOperations<'_, N> {
     /// Submits the tasks of the schedules that this device stores, until the node stops.
-    /// A second call for the same node waits until the first one has ended.
-    pub async fn run_schedules(&self) {
-        let _only_runner = self.cluster.schedule_signals().running.lock().await;
+    pub(crate) async fn run_schedules(&self) {
         let mut runner = ScheduleRunner::default();
         while let Ok(here) = self.cluster.node().schedules().await {
             let now = clock::now();

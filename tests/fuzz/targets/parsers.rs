@@ -1,15 +1,12 @@
-//! Entry points for the fuzz targets in `tests/fuzz`: one function for each parser that reads bytes from a peer, a
-//! worker, a task or a file. A parser must not panic, nor exceed its limits on memory and time. Results are dropped.
+//! One function for each parser of the node that reads bytes from a peer, a worker, a task or a file. A parser must
+//! not panic, nor exceed its limits on memory and time. Results are dropped.
 
 use futures_util::FutureExt;
-
-// The names of earlier releases.
-pub use self::FuzzTarget as Parser;
 
 /// Feeds any bytes to one parser.
 pub type FuzzTarget = fn(&[u8]);
 
-/// All parsers of this crate, by name.
+/// All these parsers, by name.
 pub const ALL: &[(&str, FuzzTarget)] = &[
     ("blob_stream", blob_stream),
     ("device_order", device_order),
@@ -45,15 +42,11 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     #[cfg(unix)]
     ("image_layer", rc_node_software::fuzz_layer),
     ("log_frames", rc_node_store::storage::fuzz_decode),
-    #[cfg(any(feature = "python", feature = "wasm"))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),
     ("worker_message", rc_node_runner::handlers::worker_protocol::fuzz_message),
     ("payloads", rc_node_model::task_types::fuzz_payloads),
-    #[cfg(feature = "wasm")]
     ("wasm_module", rc_node_runner::handlers::wasm::fuzz_module),
-    #[cfg(feature = "http")]
     ("http_answer", rc_node_runner::handlers::http::fuzz_response),
-    #[cfg(feature = "mcp")]
     ("mcp_messages", rc_node_mcp::fuzz_messages),
     ("http_allow", http_allow),
     ("task_request", task_request),
@@ -143,10 +136,7 @@ fn workdir_request(bytes: &[u8]) {
 }
 
 fn http_allow(bytes: &[u8]) {
-    #[cfg(feature = "http")]
     drop(String::from_utf8_lossy(bytes).parse::<rc_node_runner::handlers::http::AllowedTarget>());
-    // Without the feature, the parameter would be unused.
-    let _ = bytes;
 }
 
 /// A request with tasks. An accepted task must survive encoding and decoding unchanged.
