@@ -139,12 +139,14 @@ fn positions_match_a_simple_count() {
 }
 
 #[test]
-fn invalid_yaml_that_earlier_releases_accept_keeps_its_meaning() {
-    for (text, expected) in [
-        ("argv: [test, a, >=, |]", json!({"argv": ["test", "a", ">=", "|"]})),
-        ("run: echo \x1b[1m", json!({"run": "echo \x1b[1m"})),
-        ("argv:\n- 'one\ntwo'", json!({"argv": ["one two"]})),
+fn invalid_yaml_is_refused_with_its_place_and_can_be_quoted() {
+    for (invalid, place, quoted, expected) in [
+        ("argv: [test, a, >=]", "1:17", "argv: [test, a, '>=']", json!({"argv": ["test", "a", ">="]})),
+        ("run: echo \x1b[1m", "1:", r#"run: "echo \e[1m""#, json!({"run": "echo \x1b[1m"})),
+        ("argv:\n- 'one\ntwo'", "2:", "argv:\n- 'one\n  two'", json!({"argv": ["one two"]})),
     ] {
-        assert_eq!(value(FlowFormat::Yaml, text), expected, "{text}");
+        let refusal = error(FlowFormat::Yaml, invalid);
+        assert!(refusal.starts_with(place) && refusal.contains("is not YAML"), "{refusal}");
+        assert_eq!(value(FlowFormat::Yaml, quoted), expected, "{quoted}");
     }
 }
