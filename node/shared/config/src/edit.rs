@@ -6,7 +6,7 @@ mod tests;
 
 pub use key::SettingKey;
 
-use super::file::{self, FileError, LocalDirs};
+use super::file::{self, FileError};
 use super::layer::SettingsLayer;
 use rc_node_base::durable::{self, Survives};
 use std::fs::{self, File};
@@ -143,14 +143,6 @@ impl ConfigFile {
     /// The text is no TOML, or has an unknown key or a value of the wrong type.
     pub fn settings(&self, text: &ConfigText) -> Result<SettingsLayer, FileError> {
         file::parse(&self.path, &text.0)
-    }
-
-    /// The setting `local_dirs` that the file would have with this text.
-    ///
-    /// # Errors
-    /// As for [`settings`](Self::settings).
-    pub fn local_dirs(&self, text: &ConfigText) -> Result<LocalDirs, FileError> {
-        Ok(file::parse_all(&self.path, &text.0)?.1)
     }
 
     /// Replaces the file as a whole or not at all. It keeps its owner and mode; a new one is private, because addresses

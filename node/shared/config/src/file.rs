@@ -1,7 +1,6 @@
 //! Reads the configuration file: TOML, with the same names as the flags. An unknown key is an error.
 
-use super::layer::{FileSettings, SettingsLayer};
-use super::values;
+use super::layer::SettingsLayer;
 use clap::{Args, Command};
 use rc_node_base::parse_error::{pasted, reworded};
 use rc_node_base::text;
@@ -62,30 +61,13 @@ pub(super) fn read_text(path: &Path, asked_for: bool) -> Result<String, FileErro
     text::decode(bytes).map_err(|error| syntax(format!("{error}; {}", error.hint())))
 }
 
-/// The setting `local_dirs`: the private paths that every job with `--with local` may read.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct LocalDirs {
-    /// The entries of the file, which may begin with `~/`.
-    pub typed: Vec<String>,
-    /// Their absolute paths.
-    pub paths: Vec<PathBuf>,
-}
-
-/// The node's settings and `local_dirs` in the text of the file at `path`.
-pub(super) fn parse_all(path: &Path, text: &str) -> Result<(SettingsLayer, LocalDirs), FileError> {
-    let syntax = |message: String| FileError::Syntax { path: path.to_owned(), message };
-    let mut settings: FileSettings =
-        toml::from_str(text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(text)))?;
-
-    let typed = std::mem::take(&mut settings.local_dirs);
-    let paths = values::paths("local_dirs", &typed).map_err(|error| syntax(error.to_string()))?;
-    Ok((settings.into_layer(), LocalDirs { typed, paths }))
-}
-
 /// The node's settings in the text of the file at `path`.
 pub(super) fn parse(path: &Path, text: &str) -> Result<SettingsLayer, FileError> {
-    let (mut layer, _) = parse_all(path, text)?;
+    let mut layer: SettingsLayer = toml::from_str(text).map_err(|error| FileError::Syntax {
+        path: path.to_owned(),
+        message: plain(&error.to_string()) + &pasted(text),
+    })?;
+
     let dir = std::path::absolute(path).map_err(|source| FileError::Io { path: path.to_owned(), source })?;
     for handler in layer.handlers.iter_mut().flat_map(|handlers| handlers.values_mut()) {
         handler.command.iter_mut().for_each(|word| beside(word, &dir));
@@ -125,7 +107,7 @@ fn reworded_setting(message: &str) -> Option<String> {
 
 /// The placeholder for the value of a key in the help of its flag.
 fn value_name(key: &str) -> Option<String> {
-    let flags = FileSettings::augment_args(Command::new("run"));
+    let flags = SettingsLayer::augment_args(Command::new("run"));
     let flag = flags.get_arguments().find(|flag| flag.get_id() == key)?;
     flag.get_value_names()?.first().map(ToString::to_string)
 }

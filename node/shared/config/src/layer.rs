@@ -29,23 +29,6 @@ macro_rules! settings {
         #[serde(deny_unknown_fields, default)]
         pub struct SettingsLayer { $($(#[$($flag)*])* pub $field: Option<$type>,)+ }
 
-        /// All keys of the file. Programs may write a `SettingsLayer` with all its fields, so later keys stand only here.
-        /// The flags give `config set` the keys and their types.
-        #[derive(Args, Default, Deserialize)]
-        #[serde(deny_unknown_fields, default)]
-        pub(crate) struct FileSettings {
-            $($(#[$($flag)*])* $field: Option<$type>,)+
-            /// The private paths that every job with `--with local` may read.
-            #[arg(long, value_name = "PATH")]
-            pub(crate) local_dirs: Vec<String>,
-        }
-
-        impl FileSettings {
-            pub(crate) fn into_layer(self) -> SettingsLayer {
-                SettingsLayer { $($field: self.$field,)+ }
-            }
-        }
-
         impl SettingsLayer {
             /// Merges two layers: settings of this one take precedence over those of `lower`.
             #[must_use]
@@ -160,6 +143,12 @@ settings! {
     #[arg(long, value_name = "PATH", value_delimiter = ',')]
     software: Vec<String> = "RC_NODE_SOFTWARE"
         => |to, texts| to.node.software = values::paths("software", texts)?,
+
+    /// A private file or directory that your jobs with `--with local` may read; may be repeated
+    #[arg(long = "local-dir", value_name = "PATH", value_delimiter = ',')]
+    // The command line reads this one for each job, so it is only checked here.
+    local_dirs: Vec<String> = "RC_NODE_LOCAL_DIRS"
+        => |_to, texts| values::local_dirs(texts)?,
 
     /// Maximum disk space for the software that tasks name with --with, e.g. 20GiB
     #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.packages.bytes_max))]

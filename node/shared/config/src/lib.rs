@@ -20,11 +20,11 @@ mod values;
 mod tests;
 
 pub use daemon::DaemonConfig;
-pub use file::{FileError, LocalDirs, read_file};
+pub use file::{FileError, read_file};
 pub use hooks::TaskHooks;
 pub use http::{HttpSetting, PageReach};
 pub use layer::{EnvError, SettingsLayer, read_env, unknown_variables};
 pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, PackageSettings, PolicySources};
 pub use sources::{LoadError, load_config};
 pub use telemetry::LogFormat;
-pub use values::{HandlerLayer, SettingsError, multiaddrs};
+pub use values::{HandlerLayer, SettingsError, local_dirs, multiaddrs};

@@ -113,6 +113,11 @@ pub(super) fn paths(setting: &'static str, texts: &[String]) -> Result<Vec<PathB
     texts.iter().map(path).collect()
 }
 
+/// Reads the entries of the setting `local_dirs`, which may begin with `~/`.
+pub fn local_dirs(texts: &[String]) -> Result<Vec<PathBuf>, SettingsError> {
+    paths("local_dirs", texts)
+}
+
 /// Reads the addresses of `listen` or `peer`: `ADDR:PORT`, a multiaddr, for `peer` also `NAME:PORT`, and for `listen` a
 /// port, which stands for all IPv4 and IPv6 addresses.
 pub fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiaddr>, SettingsError> {

@@ -15,6 +15,8 @@ mod used_software;
 pub(crate) use refusal::{check_flags, check_script};
 pub(crate) use survey::ask as survey;
 
+pub(crate) use kept_dirs::KeptDirs;
+
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -69,8 +71,8 @@ pub(crate) struct ViewUse {
     pub(crate) has_folder: bool,
     /// The socket of the node.
     pub(crate) socket: PathBuf,
-    /// Finds the configuration file that `config set` changes.
-    pub(crate) config_file: Option<fn(&NodePaths) -> Option<PathBuf>>,
+    /// Finds the setting `local_dirs`.
+    pub(crate) kept_dirs: Option<fn(&NodePaths) -> Option<KeptDirs>>,
 }
 
 impl ViewUse {
@@ -134,9 +136,9 @@ pub(crate) fn listed(paths: Option<&NodePaths>, named: Vec<PathBuf>) -> Result<L
 
 fn offer(paths: &NodePaths, mut named: Vec<PathBuf>) -> Result<ViewRef, Box<dyn std::error::Error>> {
     let view_use = ViewUse::current();
-    let config_file = view_use.config_file.and_then(|find| find(paths));
-    if let Some(file) = &config_file {
-        named.extend(kept_dirs::read(file)?);
+    let kept_dirs = view_use.kept_dirs.and_then(|find| find(paths));
+    if let Some(kept_dirs) = &kept_dirs {
+        named.extend(kept_dirs.read()?);
     }
 
     let mut id = ViewId([0; 16]);
@@ -158,7 +160,7 @@ fn offer(paths: &NodePaths, mut named: Vec<PathBuf>) -> Result<ViewRef, Box<dyn 
         }
         #[cfg(target_os = "linux")]
         if view_use.is_followed() {
-            attendant::start(&paths.data_dir, id, config_file, is_mixed.then_some(survey));
+            attendant::start(&paths.data_dir, id, kept_dirs, is_mixed.then_some(survey));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The keys of the configuration file, with the flag and the type of each, from the table of settings.
 
-use crate::layer::FileSettings;
+use crate::layer::SettingsLayer;
 use clap::{ArgAction, Args, Command};
 use rc_node_base::suggest::nearest;
 use rc_node_base::switch::parse_switch;
@@ -38,7 +38,7 @@ impl SettingKey {
             return Ok(Self { path, flag: format!("--policy={limit}"), kind: ValueKind::Limit });
         }
 
-        let flags = FileSettings::augment_args(Command::new("run"));
+        let flags = SettingsLayer::augment_args(Command::new("run"));
         let flags = || flags.get_arguments().filter(|flag| flag.get_id() != "policy");
         let key = name.replace('-', "_");
         let long = name.replace('_', "-");

@@ -75,14 +75,14 @@ pub(crate) async fn config(paths: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
 
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("saved {}", path.display()));
-    if key.name() == "local_dirs" {
-        progress.notice("it applies to the next job with --with local");
-        return Ok(ExitKind::Ok.code());
-    }
     if let Some(autostart) = &autostart {
         drop_options(autostart, |word| key.value_in(word).is_some())?;
     }
     LastRun::drop_overrides(paths, &key)?;
+    if key.name() == "local_dirs" {
+        progress.notice("it applies to the next job with --with local");
+        return Ok(ExitKind::Ok.code());
+    }
 
     let last = LastRun::load(&paths.data_dir);
     let mut node = NodeSession::daemon(paths).await.ok();

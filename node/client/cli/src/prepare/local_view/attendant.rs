@@ -18,7 +18,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::question::{self, GrantAnswer};
-use super::{ViewPurpose, ViewUse, kept_dirs, survey, used_software};
+use super::{KeptDirs, ViewPurpose, ViewUse, survey, used_software};
 use crate::dialog::is_interactive;
 use crate::progress::ProgressReporter;
 
@@ -31,7 +31,7 @@ const USED_DELAY_MAX: Duration = Duration::from_millis(1500);
 
 struct AttendantState {
     data_dir: PathBuf,
-    config_file: Option<PathBuf>,
+    kept_dirs: Option<KeptDirs>,
     /// The files that the job's first command has read.
     used: Option<Vec<PathBuf>>,
     /// `None` unless the attendant runs.
@@ -42,7 +42,7 @@ struct AttendantState {
 
 static STATE: Mutex<AttendantState> = Mutex::new(AttendantState {
     data_dir: PathBuf::new(),
-    config_file: None,
+    kept_dirs: None,
     used: None,
     socket: None,
     withheld: BTreeMap::new(),
@@ -63,11 +63,11 @@ fn has_terminal() -> bool {
 
 /// Starts to listen. If that fails, nobody is asked, and the commands print the notices themselves. `mixed` is the survey
 /// if the user has been told of left-out devices.
-pub(super) fn start(data_dir: &Path, id: ViewId, config_file: Option<PathBuf>, mixed: Option<&'static ViewSurvey>) {
+pub(super) fn start(data_dir: &Path, id: ViewId, kept_dirs: Option<KeptDirs>, mixed: Option<&'static ViewSurvey>) {
     *locked(&UNADVISED) = mixed.filter(|survey| !survey.able.is_empty());
     let mut state = locked(&STATE);
     state.data_dir = data_dir.to_owned();
-    state.config_file = config_file;
+    state.kept_dirs = kept_dirs;
 
     let dir = data_dir.join(VIEWS_DIR);
     let listen = || {
@@ -161,9 +161,9 @@ async fn ask(wanted: &WantedPath) -> bool {
 
     let answer = question::ask(wanted, grant).await;
     if answer == GrantAnswer::Always {
-        let config_file = locked(&STATE).config_file.clone();
-        let saved = config_file.ok_or_else(|| "there is no home directory".into());
-        notice(&match saved.and_then(|file| kept_dirs::add(&file, grant)) {
+        let kept_dirs = locked(&STATE).kept_dirs.clone();
+        let saved = kept_dirs.ok_or_else(|| "there is no home directory".into());
+        notice(&match saved.and_then(|dirs| dirs.add(grant)) {
             Ok(()) => format!("added {} to the setting local_dirs", wanted.grant_word),
             Err(why) => format!("only this job may read it, because the setting local_dirs was not saved: {why}"),
         });

@@ -1,12 +1,14 @@
 //! Reads from a verb what `--with local` has to know about it.
 
+use rc_node_config::edit::SettingKey;
 use rc_node_packages::further_packages::LOCAL;
 
 use super::name_lists::task_flags;
 use crate::args::{BatchVerb, CommandFlags, FlowVerb, ScheduleVerb, TemplateVerb};
 use crate::command::CliVerb;
 use crate::command::shared::local_node::stored_settings::StoredSettings;
-use crate::prepare::local_view::{ViewPurpose, ViewUse};
+use crate::last_run::LastRun;
+use crate::prepare::local_view::{KeptDirs, ViewPurpose, ViewUse};
 use crate::session::NodePaths;
 
 /// Call it before the verb's flags are expanded.
@@ -26,7 +28,16 @@ pub(crate) fn of(verb: &mut CliVerb, paths: &NodePaths) -> ViewUse {
         only_devices: requirements.only_devices,
         exclude_devices: requirements.exclude_devices,
         socket: paths.socket.clone(),
-        config_file: Some(|paths| Some(StoredSettings::find(paths).ok()?.path)),
+        kept_dirs: Some(kept_dirs),
+    }
+}
+
+/// As for every setting, the options and variables of the node override the file.
+fn kept_dirs(paths: &NodePaths) -> Option<KeptDirs> {
+    let key = SettingKey::find("local_dirs").ok()?;
+    match LastRun::load(&paths.data_dir).and_then(|run| run.override_of(&key)) {
+        Some(list) if !list.is_empty() => Some(KeptDirs::AtStart(list.split(',').map(str::to_owned).collect())),
+        _ => Some(KeptDirs::InFile(StoredSettings::find(paths).ok()?.path)),
     }
 }
 
