@@ -99,6 +99,11 @@ use std::process::ExitCode;
 #[doc = include_str!("../docs/reference/programs/rust.md")]
 struct RustGuide;
 
+/// Compiles the examples of the last release's manual.
+#[cfg(doctest)]
+#[doc = include_str!("../../tests/cases/released_manual.md")]
+struct ReleasedManual;
+
 /// Entry point of worker processes, which the node starts as `rc-node __worker KIND`. [`App::main`] calls it, and a program
 /// that uses [`node::Node`] must do so before anything else when started that way.
 ///

@@ -327,9 +327,6 @@ pub fn shell(node: &Device, here: &Path, script: &str) -> Command {
 fn the_session_in_the_manual_works() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = Trio::start(&["--allow", "command"]);
-    // In the manuals up to 0.2.0, it is a section of the page on files.
-    let has_own_page = rc_rig::manual::pages(&crate::runner::types::repository()).contains_key("many-files");
-    let page = if has_own_page { "many-files" } else { "files" };
-    let said = session(&trio.nodes[0], here.path(), page, "Many files");
+    let said = session(&trio.nodes[0], here.path(), "many-files", "Many files");
     assert_eq!((said.code, &*said.out), (0, "LETTER 1\nLETTER 2\nLETTER 3\n"), "{said:?}");
 }

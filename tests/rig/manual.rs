@@ -1,4 +1,4 @@
-//! Finds the pages of the manual in a checkout. Up to 0.3.0, they are all in one folder.
+//! Finds the pages of the manual in a checkout.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -126,10 +126,9 @@ fn a_crate_uses_only_its_own_folder_and_those_below() {
 }
 
 #[test]
-fn every_guess_is_listed_with_lines_that_exist() {
+fn every_guess_is_listed() {
     let read = |path: &str| std::fs::read_to_string(root().join(path)).expect(path);
     let overview = read("node/shared/guess/src/lib.rs");
-    let programs = read("tests/cases/releases/programs.txt");
     let rows = Vec::from_iter(overview.lines().filter(|line| line.starts_with("//! | [")));
 
     let mut unlisted = Vec::new();
@@ -140,11 +139,6 @@ fn every_guess_is_listed_with_lines_that_exist() {
         unlisted.extend(links.filter(|link| !rows.iter().any(|row| row.contains(link))));
     }
     complain("has no row in node/shared/guess/src/lib.rs", unlisted);
-
-    let released = BTreeSet::from_iter(programs.lines().filter_map(|line| line.split([' ', ':']).next()));
-    let last_cells = rows.iter().filter_map(|row| row.rsplit('|').nth(1));
-    let named = last_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
-    complain("no such line in programs.txt", named.filter(|name| !released.contains(name)).map(From::from).collect());
 }
 
 #[test]

@@ -11,11 +11,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The checkout whose manual and examples are tried; `RC_TEST_RELEASE` names that of a release.
+/// The checkout whose manual and examples are tried.
 pub fn repository() -> PathBuf {
-    if let Some(release) = std::env::var_os("RC_TEST_RELEASE") {
-        return release.into();
-    }
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a crate lies in the repository").to_owned()
 }
 

@@ -15,24 +15,28 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// `RC_TEST_RELEASE` names the checkout of a release, which may lack some of the documents.
 fn root() -> PathBuf {
-    let release = std::env::var_os("RC_TEST_RELEASE");
-    release.map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.."), PathBuf::from)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The pages below `node/docs`, and the others that people read.
+/// The pages below `node/docs`, the others that people read, and the examples of the last release's manual.
 fn documents() -> Vec<(PathBuf, String)> {
     let rules = fs::read_dir(root().join("scheduler/protocol")).into_iter().flatten().flatten();
     let docs = rc_rig::manual::pages(&root()).into_values().chain(rules.map(|entry| entry.path()));
-    let others =
-        ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md", "examples/README.md"].map(|name| root().join(name));
-    let mut all: Vec<_> =
-        docs.chain(others).filter(|path| path.exists()).map(|path| (path.clone(), read(&path))).collect();
+    let others = [
+        "README.md",
+        "CONTRIBUTING.md",
+        "scheduler/PROTOCOL.md",
+        "examples/README.md",
+        "CHANGELOG.md",
+        "tests/cases/released_manual.md",
+    ]
+    .map(|name| root().join(name));
+    let mut all: Vec<_> = docs.chain(others).map(|path| (path.clone(), read(&path))).collect();
     all.sort();
     all
 }
@@ -166,7 +170,7 @@ fn the_command_line_accepts_every_example() {
         }
     }
     assert!(bad.is_empty(), "refused:\n{}", bad.join("\n"));
-    assert!(seen > 100, "only {seen} command lines were found");
+    assert!(seen > 1_000, "only {seen} command lines were found");
 }
 
 #[test]
