@@ -161,32 +161,6 @@ fn states_are_compared_as_enums() {
 }
 
 #[test]
-fn ci_runs_every_ignored_test() {
-    let parts = fs::read_dir(root().join(".ci/parts")).expect("the directory is there").flatten();
-    let script: String = parts.map(|part| fs::read_to_string(part.path()).expect("UTF-8")).collect();
-    let call = regex::Regex::new(r"(?m)^ *(?:\w+=.* )?ignored \w+ ([\w:]+)").expect("a pattern");
-    let filters: Vec<_> = call.captures_iter(&script).map(|found| found.extract::<1>().1[0]).collect();
-
-    let mut forgotten = Vec::new();
-    for (name, text) in sources().iter().filter(|(name, _)| name != "tests/tidy.rs") {
-        let module = name.trim_end_matches(".rs").replace('/', "::");
-        for rest in text.split("#[ignore").skip(1) {
-            let function = rest.split("fn ").nth(1).and_then(|rest| rest.split('(').next()).expect("a test follows");
-            let test = format!("{module}::{function}");
-            // The child process of another test, or a tool.
-            let is_no_test = [" = \"run by ", " = \"writes golden/"].iter().any(|reason| rest.starts_with(reason));
-            // The part `root` finds these by their reason, and reads the name from the next two lines.
-            let has_needs = rest.starts_with(" = \"needs ") && rest.lines().take(3).any(|line| line.contains("fn "));
-            let is_called = rest.starts_with(" = ") && filters.iter().any(|filter| test.contains(filter));
-            if !is_no_test && !has_needs && !is_called {
-                forgotten.push(test);
-            }
-        }
-    }
-    complain("each needs a reason that begins with `needs`, or a call of `ignored` in .ci/parts", forgotten);
-}
-
-#[test]
 fn every_attack_that_is_told_of_is_a_test() {
     let text = fs::read_to_string(root().join("tests/ATTACKS.md")).expect("the page is there");
     let rows: Vec<_> = text.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| tried")).collect();

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs what the parts need. Without root, a check is left out with a note if its tools cannot be installed.
+# Installs what the jobs need. Without root, a check is left out with a note if its tools cannot be installed.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/rc-node
 
 # left_out TEXT: a failure for root.

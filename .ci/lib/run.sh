@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# The functions of .ci/run: where a run takes place, how it starts its parts, and what it reports.
-mapfile -t parts < <(ls .ci/parts)
+# The functions of .ci/run: where a run takes place, how it starts its jobs, and what it reports.
+mapfile -t all_jobs < <(ls .ci/jobs)
 
 usage() {
-    sed -n '2,8s/^# \{0,1\}//p' .ci/run
-    for part in "${parts[@]}"; do printf '  %-22s %s\n' "$part" "$(sed -n '2s/^# //p' ".ci/parts/$part")"; done
+    sed -n '2,7s/^# \{0,1\}//p' .ci/run
+    for job in "${all_jobs[@]}"; do printf '  %-22s %s\n' "$job" "$(sed -n '2s/^# //p' ".ci/jobs/$job")"; done
     exit 2
 }
 
@@ -22,8 +22,6 @@ continue_in_mirror() {
     # Cargo never removes old builds.
     [ "$(du -sm "$CARGO_TARGET_DIR" | cut -f 1)" -lt 40000 ] || find "$CARGO_TARGET_DIR" -mindepth 1 -delete
     .ci/mirror "$mirror" || replace_mirror "$mirror"
-    # The copy has no branches.
-    [ -z "${RC_CI_BASE:-}" ] || RC_CI_BASE=$(git rev-parse --verify "$RC_CI_BASE")
     echo "== checking a copy of this clone in $mirror"
     exec bash "$mirror/.ci/run" "$@"
 }
@@ -56,27 +54,14 @@ begin_run() {
     export RC_CI_TMP PATH=$RC_CI_TMP/bin:$PATH
 }
 
-use_seed() { export RC_CI_SEED=$1 RC_SOAK_SEED=$1 RC_FUZZ_SEED=$1; }
-
-# Runs parts one after the other, also after a failure.
-run_parts() {
-    local part began
-    for part; do
+# Runs jobs one after the other, also after a failure.
+run_jobs() {
+    local job began
+    for job; do
         began=$SECONDS
-        ".ci/parts/$part" </dev/null || echo "== $part has failed" >>"$RC_CI_TMP/failures"
-        echo "== $part took $((SECONDS - began)) s"
-        if $RC_CI_FULL && ((SECONDS - began >= 1800)); then
-            echo "== $part took more than 30 minutes" >>"$RC_CI_TMP/failures"
-        fi
+        ".ci/jobs/$job" </dev/null || echo "== $job has failed" >>"$RC_CI_TMP/failures"
+        echo "== $job took $((SECONDS - began)) s"
     done
-}
-
-# Runs the long parts whose tests have changed.
-run_changed_parts() {
-    local row
-    while read -ra row; do
-        [ -z "$(.ci/changed "${row[@]:1}")" ] || run_parts "${row[0]}"
-    done < <(grep '^[a-z]' .ci/long-parts)
 }
 
 # Ends the run. Failures come last, where people look.

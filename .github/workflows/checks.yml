@@ -3,7 +3,8 @@ on:
   push:
     branches: ["**"]
   pull_request:
-  # Advisories appear without a change of ours.
+  workflow_dispatch:
+  # Advisories and new packages appear without a change of ours.
   schedule:
     - cron: "17 5 * * 1"
 permissions:
@@ -17,12 +18,29 @@ env:
   CARGO_INCREMENTAL: 0
 
 jobs:
-  linux:
+  # The jobs of `.ci/run`; weekly and on request, those of `.ci/run all`.
+  ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: >-
+          ${{ fromJSON(contains(fromJSON('["push", "pull_request"]'), github.event_name)
+            && '["lints", "tests", "root"]'
+            || '["containers", "cookbook", "integrations", "lints", "release", "root", "simulator", "slow", "systems", "tests", "timed"]') }}
     runs-on: ubuntu-24.04
+    # The tests need root on Debian, and make namespaces.
+    container:
+      image: rust:1.100.1-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The job `release` builds the last release.
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run lints tests
+      # The checkout belongs to the runner's user.
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run ${{ matrix.job }}
 
   advisories:
     runs-on: ubuntu-24.04

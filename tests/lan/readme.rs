@@ -1,4 +1,4 @@
-//! Types README.md from top to bottom on three fresh hosts. `.ci/parts/tests` runs its two lines for a checkout.
+//! Types README.md from top to bottom on three fresh hosts. `.ci/jobs/tests` runs its two lines for a checkout.
 
 use crate::cookbook::read;
 use crate::testbed::newcomer::Newcomers;

@@ -1,22 +1,24 @@
-//! Runs `.ci/run` in small repositories, with stand-ins for the installation and the parts.
+//! Checks that the jobs of `.ci/run` leave out nothing, and runs it in small repositories with stand-ins for the jobs.
 
+use regex::Regex;
+use std::collections::BTreeSet;
+use std::fs;
 use std::process::Command;
 
-/// Makes the clone `one` and enters it. Each part fails if a file `fail-PART` exists.
+/// Makes the clone `one` and enters it. Each job fails if a file `fail-JOB` exists.
 const SETUP: &str = r#"
     mkdir -p one/scheduler/src
     export HOME=$PWD CARGO_TARGET_DIR=$PWD/target RC_CI_MIRRORS=$PWD
     log=$PWD/log
     cd one; cp -r "$0/.ci" .; echo 'install_tools() { :; }' >>.ci/lib/install.sh
-    for part in .ci/parts/*; do
-        sed -i '/^\. /q' $part
-        echo 'step check test ! -e fail-$part; step time echo "test of $part ... ok <7.0s>"' >>$part
+    for job in .ci/jobs/*; do
+        sed -i '/^\. /q' $job
+        echo 'step check test ! -e fail-$job; step time echo "test of $job ... ok <7.0s>"' >>$job
     done
     echo 1 | tee a b scheduler/src/rule; echo ignored >.gitignore
     commit() { git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; }
     git init -q; git add .; commit
-    git rev-parse HEAD >.ci/base; git add .; commit
-    parts() { .ci/run | sed -n 's/^== \(.*\) took .*/\1/p' | xargs; }
+    ran() { .ci/run "$@" | sed -n 's/^== \(.*\) took .*/\1/p' | xargs; }
 "#;
 
 fn check(script: &str) {
@@ -66,54 +68,37 @@ fn a_damaged_copy_is_moved_aside_and_made_again() {
 
 #[test]
 #[ignore = "needs git, bash and flock"]
-fn a_plain_run_has_the_same_tests_for_each_commit_and_those_of_changed_files() {
+fn each_job_can_fail_the_run_which_names_the_slowest_tests() {
     check(
-        r##"tests() { for n in $(seq 30); do printf '#[%s = "needs root"]\nfn %s() {}\n' ignore $1_$n; done >$1.rs; }
-        tests old; tests edited; echo 'chosen_tests needs 3 | sed "s/^/chosen $seed /"' >>.ci/parts/tests
-        git add .; commit; git rev-parse HEAD >.ci/base
-        chosen() { .ci/run "$@" | grep ^chosen | sort -u; }
-        chosen >$log; test $(wc -l <$log) -gt 5 -a $(wc -l <$log) -lt 40
-        for n in 1 2 3; do commit; chosen | diff $log -; done
-        echo >>edited.rs; test $(chosen | grep -c edited) = 30; diff <(chosen | grep old) <(grep old $log)
-        test $(chosen tests | wc -l) = 60"##,
-    );
-}
-
-#[test]
-#[ignore = "needs git, bash and flock"]
-fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
-    check(
-        r#"mkdir -p tests/{e2e/software,lan}; touch tests/e2e/software/debian_and_npm.rs tests/lan/cookbook.rs
-        for part in simulator lints tests sources cookbook python; do
-            touch fail-$part
-            if .ci/run $part || .ci/run >$log; then exit 1; fi
-            tail $log | grep "repeat: .ci/run $part"; rm fail-$part
+        r#"for job in lints tests root; do
+            touch fail-$job
+            if .ci/run $job || .ci/run >$log; then exit 1; fi
+            tail $log | grep "repeat: .ci/run $job"; rm fail-$job
         done
-        .ci/run >$log; grep '7 s  of python' $log"#,
+        .ci/run >$log; grep '7 s  of root' $log"#,
     );
 }
 
 #[test]
 #[ignore = "needs git, bash and flock"]
-fn a_failed_step_hides_neither_later_steps_nor_later_parts() {
+fn a_failed_step_hides_neither_later_steps_nor_later_jobs() {
     check(
         r#"touch fail-lints fail-tests
         if .ci/run >$log; then exit 1; fi
-        for part in lints tests programs; do grep "== $part: time" $log; done
+        for job in lints tests root; do grep "== $job: time" $log; done
         test $(sed -n '/the slowest steps/,$p' $log | grep -c '^== failed: check') = 2"#,
     );
 }
 
 #[test]
 #[ignore = "needs git, bash and flock"]
-fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
+fn a_run_depends_neither_on_the_changed_files_nor_on_variables() {
     check(
-        r#"fixed='lints tests root quiet simulator python programs'
-        test "$(parts)" = "$fixed"
+        r#"test "$(ran)" = 'lints tests root'; test "$(ran all)" = "$(ls .ci/jobs | xargs)"
         mkdir -p tests/e2e/software; touch tests/e2e/software/images.rs
-        for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
-        test "$(RC_CI_BASE=HEAD~ parts)" = "$fixed"
-        echo unknown >.ci/base; test "$(parts)" = "$fixed images""#,
+        test "$(ran)" = 'lints tests root'
+        echo 'step variables test -z "${RC_TEST_PART:-}${UPDATE_ANSWERS:-}"' >>.ci/jobs/tests
+        RC_TEST_PART=2/7 UPDATE_ANSWERS=1 .ci/run"#,
     );
 }
 
@@ -127,4 +112,43 @@ fn an_offline_command_fails_if_it_tries_to_leave_loopback() {
         send 127.0.0.1 0; if send 127.0.0.1 3; then exit 1; fi
         for host in 192.0.2.1 2001:db8::1; do if send $host 0; then exit 1; fi; grep "$host . 9" $log; done"#,
     );
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(super::root().join(path)).expect(path)
+}
+
+fn job_names() -> BTreeSet<String> {
+    let files = fs::read_dir(super::root().join(".ci/jobs")).expect("the directory is there").flatten();
+    files.map(|file| file.file_name().to_string_lossy().into_owned()).collect()
+}
+
+/// The words in the first group of each match.
+fn words_in(text: &str, pattern: &str) -> BTreeSet<String> {
+    let pattern = Regex::new(pattern).expect("a pattern");
+    let groups = pattern.captures_iter(text).map(|found| found.extract::<1>().1[0]);
+    let words = groups.flat_map(|group| group.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_job_runs_each_module_that_the_profile_root_leaves_out() {
+    let config = read(".config/nextest.toml");
+    let (root, others) = config.split_once("[profile.slow]").expect("it follows the profile root");
+    let modules = r"test\(/\(\^\|::\)([^:]+)::/\)";
+    // These are tools, and the child processes of other tests.
+    let no_tests = BTreeSet::from(["by_hand", "child_process"].map(str::to_owned));
+    assert_eq!(words_in(root, modules), &words_in(others, modules) | &no_tests);
+
+    let scripts: String = job_names().iter().map(|job| read(&format!(".ci/jobs/{job}"))).collect();
+    let mut profiles = words_in(&config, r"(?m)^\[profile\.(\w+)\]");
+    profiles.remove("default");
+    assert_eq!(words_in(&scripts, r#"\{ignored_tests\[@\]\}" (\w+)"#), profiles);
+}
+
+#[test]
+fn the_workflow_has_the_jobs_of_both_tiers() {
+    let workflow = read(".github/workflows/checks.yml");
+    assert_eq!(words_in(&workflow, r"&& '\[(.*)\]'"), words_in(&read(".ci/run"), r"\|\| set -- ([a-z ]+)\n"));
+    assert_eq!(words_in(&workflow, r"\|\| '\[(.*)\]'"), job_names());
 }
