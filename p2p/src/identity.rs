@@ -5,10 +5,6 @@
 use libp2p::identity::{DecodingError, Keypair};
 use rc_membership::SecretKey;
 
-// Code written for earlier releases uses this name.
-#[doc(hidden)]
-pub use self::InvalidKeypair as IdentityError;
-
 /// The bytes are not an Ed25519 key pair written by [`encode`].
 #[derive(Debug, thiserror::Error)]
 #[error("not an identity key: {0}")]

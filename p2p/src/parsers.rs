@@ -6,9 +6,6 @@ use futures::FutureExt;
 use crate::membership::fuzz;
 pub use crate::membership::fuzz::{client, key, peer, statements};
 
-// Code written for earlier releases uses this name.
-pub use self::NetworkFuzzTarget as Parser;
-
 /// Parses any bytes.
 pub type NetworkFuzzTarget = fn(&[u8]);
 

@@ -196,7 +196,7 @@ fn a_lost_device_is_one_alarm_and_shows_on_the_timeline() {
     });
     assert_eq!((column(&all, "title"), &all[0]["severity"]), (json!(["cellar is offline"]), &json!("failure")));
     let flat = attic.get("/v1/troubles?topics=services,volumes,tasks,devices").expect("troubles");
-    assert_eq!(flat.as_array().map(Vec::len), Some(4), "programs for 0.3.0 find each of them: {flat:#}");
+    assert_eq!(flat.as_array().map(Vec::len), Some(4), "the flat list has each of them: {flat:#}");
     let doctor = attic.say(&["doctor"]);
     assert!(
         doctor.code == 1 && doctor.out.contains("problem: cellar is offline: the service web is down;"),

@@ -113,7 +113,7 @@ pub fn may_rerun(traits: &TaskTraits, cause: RerunCause, sandboxes: RunSandboxes
         Cause::NotStarted | Cause::PassedOn | Cause::AwaitsProgram | Cause::RejectedPayload => Ok(()),
         Cause::LostDevice | Cause::Suspension | Cause::Kill | Cause::OutOfMemory | Cause::RetrySetting => Ok(()),
         Cause::LostCall => has_retries,
-        // Released command lines rely on reaching the device that has their program.
+        // The command should reach a device that has its program.
         Cause::MissingProgram => is_harmless.or(has_retries),
         Cause::MissingInPipeline => is_harmless.or(has_no_grant.and(has_retries)),
         Cause::Placeholder | Cause::Fallback | Cause::SlowResults => is_harmless,

@@ -199,7 +199,7 @@ fn a_change_on_the_laptop_changes_only_what_it_names() {
         assert!(service["command"].to_string().contains("second") && service["replicas"] == 2, "{service}");
         assert!(schedule["runs"] == "echo second" && schedule["paused"] == true, "{schedule}");
     }
-    // Older releases need one version with both changes.
+    // The devices arrive at one version with both changes.
     until("one version and one removal", PATIENCE, || {
         let open = lan.devices[NAS].get("/v1/tasks?open_of=task_schedule")?;
         (open.as_array().map(Vec::len) == Some(2)).then_some(()).ok_or(open.to_string())

@@ -121,7 +121,7 @@ fn a_node_beside_25_containers_sends_few_packets() {
     }
 }
 
-/// DNS-SD does not run on the bridges of containers, so the two nodes have only libp2p's messages, as older releases do.
+/// DNS-SD does not run on the bridges of containers, so the two nodes have only libp2p's messages.
 /// The node in the container uses libp2p's behaviour.
 #[test]
 #[ignore = "needs root and the tools of a LAN"]

@@ -73,14 +73,14 @@ impl ShortHash {
         Self::of(&[&bytes.to_le_bytes()[..], &modified.as_nanos().to_le_bytes(), name.as_encoded_bytes()].concat())
     }
 
-    /// The line of older versions for a file that was typed as `name`.
-    pub fn old_key(name: &OsStr, about: &Metadata) -> Self {
+    /// The hash of a name, and of the length and date of its file.
+    pub fn named_stamp(name: &OsStr, about: &Metadata) -> Self {
         Self::of_state(name, about.len(), about.modified().ok())
     }
 
     /// The stamp of a file.
     pub fn stamp(about: &Metadata) -> Self {
-        Self::old_key(OsStr::new(""), about)
+        Self::named_stamp(OsStr::new(""), about)
     }
 
     /// The stamp that a file of this length and date will have.

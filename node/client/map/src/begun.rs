@@ -1,6 +1,6 @@
 //! Remembers the commands that a `map` has begun and not finished, if they can have effects outside of their files, such
 //! as on the network. `--resume` then warns before it runs such a command again. This record is separate from the journal,
-//! which has only finished commands and has to stay readable for earlier releases.
+//! which has only finished commands.
 //!
 //! A line has the hash of a file's name, and then `sent`, the id of its task, or `done`. The file is not synced.
 

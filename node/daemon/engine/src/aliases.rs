@@ -222,7 +222,7 @@ impl AliasFinder {
         &*self.network
     }
 
-    /// The best matches of each device that is connected, and whether all have answered. Older versions do not.
+    /// The best matches of each device that is connected, and whether all have answered.
     pub(crate) async fn search(&self, query: &AliasQuery) -> (Vec<AliasMatch>, bool) {
         let asked = self.network.linked().into_iter().map(|device| PROTOCOL.ask(&*self.network, device, query));
         let answers: Vec<Option<Vec<AliasMatch>>> = join_all(asked).await.into_iter().map(Result::ok).collect();

@@ -10,8 +10,7 @@ const BLOCK_BYTES: usize = 512;
 const NAME_BYTES: usize = 100;
 /// Longest name that is read.
 const NAME_BYTES_MAX: u64 = 64 * 1024;
-/// The end of a header, which tar leaves unused, holds the fraction of a date. Older versions refuse the extended
-/// headers in which tar would store it.
+/// The end of a header, which tar leaves unused, holds the fraction of a date.
 const NANOSECONDS: std::ops::Range<usize> = 500..512;
 const SECOND_NS: u64 = 1_000_000_000;
 /// The first size in bytes that does not fit into eleven octal digits.

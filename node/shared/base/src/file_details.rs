@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// The variable in a payload's `env` that holds [`InputDetails`] as JSON. Older versions refuse a payload with a field
-/// that they do not know, but take any variable. The command does not see it.
+/// The variable in a payload's `env` that holds [`InputDetails`] as JSON. The command does not see it.
 pub const DETAILS_VARIABLE: &str = "RCNODE_FILES";
 /// The permissions that travel. Set-user-ID and its like do not.
 pub const MODE_BITS: u32 = 0o777;
@@ -138,7 +137,7 @@ pub struct InputDetails {
     pub folder: FolderHints,
 }
 
-/// Details of the folder of `--here`. A device that ignores them still runs the command as 0.4.0 does.
+/// Details of the folder of `--here`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]

@@ -92,7 +92,7 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
         Some(runtime) if runtime.as_os_str().len() <= SOCKET_PATH_BYTES_MAX - 40 => runtime.join("rc-node"),
         // Apps have no `/tmp`.
         _ if rc_node_base::system::android::is_android() => std::env::temp_dir().join(format!("rc-node-{uid}")),
-        // `/tmp` is cleaned. A node of an earlier version may still listen there.
+        // `/tmp` is cleaned. `stop` and `restart` must still find an outdated node that listens there.
         _ if uid == 0
             && !Path::new("/tmp/rc-node-0").join(&name).exists()
             && make_private_dir(ROOT_DIR.as_ref()).is_ok() =>

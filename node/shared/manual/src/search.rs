@@ -2,8 +2,6 @@
 
 use crate::{ManualPage, ManualText, PAGES, anchor};
 
-/// From this heading on, a page is about earlier releases.
-const OLD_RELEASES: &str = "What to do";
 const HITS_MAX: usize = 10;
 /// Further words of a query are ignored.
 const WORDS_MAX: usize = 16;
@@ -129,9 +127,7 @@ pub fn search(manual: &dyn ManualText, query: &str) -> Vec<ManualHit> {
     let sections: Vec<_> = PAGES[1..]
         .iter()
         .filter(|page| page.folder != "contributing")
-        .flat_map(|page| {
-            sections_of(page, manual.markdown(page)).into_iter().take_while(|section| section.heading != OLD_RELEASES)
-        })
+        .flat_map(|page| sections_of(page, manual.markdown(page)))
         .collect();
     let texts: Vec<_> = sections.iter().map(PageSection::text).collect();
     let total = sections.len() as f64;
@@ -164,9 +160,9 @@ mod tests {
     use crate::CheckoutManual;
 
     #[test]
-    fn a_hit_names_a_section_for_todays_users() {
-        for hit in ["simulator seeds", "upgrade from 0.2.0"].iter().flat_map(|query| search(&CheckoutManual, query)) {
-            assert!(hit.page.folder != "contributing" && !hit.title.starts_with("Upgrading: "), "{}", hit.title);
+    fn a_hit_names_a_section_for_users() {
+        for hit in ["simulator seeds", "upgrade a device"].iter().flat_map(|query| search(&CheckoutManual, query)) {
+            assert!(hit.page.folder != "contributing", "{}", hit.title);
             assert!(section_text(CheckoutManual.markdown(hit.page), &hit.anchor).is_some());
         }
         assert_eq!(

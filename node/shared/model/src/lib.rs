@@ -7,7 +7,6 @@ pub mod api;
 pub mod capabilities;
 pub mod catalog;
 pub mod command;
-pub mod compat;
 pub mod conventions;
 pub mod endpoint;
 pub mod event;

@@ -83,8 +83,7 @@ impl PlainLauncher {
         // Nodes in two containers may have the same path, and see each other's processes.
         let place = whole.with_file_name("").metadata().map_or([0; 2], |above| [above.dev(), above.ino()]);
         let tags = ProcessTags::of(&[path, place.map(u64::to_le_bytes).as_flattened()].concat());
-        // Up to 0.3.0, only the path counted.
-        tags.sweep(Path::new("/proc"), &ProcessTags::of(path));
+        tags.sweep(Path::new("/proc"));
         Ok(Self { tags: Some(tags), ..Self::new()? })
     }
 }

@@ -50,9 +50,9 @@ impl ProcessTags {
         tag >> COUNTER_BITS == self.own >> COUNTER_BITS
     }
 
-    /// Kills all processes with one of these or the `older` tags. Used at the start, for what an earlier run of the node left.
-    pub(super) fn sweep(&self, proc: &Path, older: &Self) {
-        kill_again(|| tagged(proc, |tag| self.has(tag) || older.has(tag)));
+    /// Kills all processes with one of these tags. Used at the start, for what an earlier run of the node left.
+    pub(super) fn sweep(&self, proc: &Path) {
+        kill_again(|| tagged(proc, |tag| self.has(tag)));
     }
 }
 

@@ -37,7 +37,7 @@ impl DoneDigests {
     }
 
     pub(super) fn contains(&self, typed: &OsStr, metadata: &Metadata) -> bool {
-        self.0.contains(&ShortHash::old_key(typed, metadata))
+        self.0.contains(&ShortHash::named_stamp(typed, metadata))
     }
 
     pub(super) fn count(&self) -> usize {

@@ -35,8 +35,7 @@ tokio::task_local! {
     static NOTICES: RefCell<BTreeSet<String>>;
 }
 
-/// Does the work of one request, and also returns the notices about the versions that its tasks have got. The answers
-/// to a submit are released types, which can get no further field.
+/// Does the work of one request, and also returns the notices about the versions that its tasks have got.
 #[doc(hidden)]
 pub async fn with_software_notices<T>(work: impl Future<Output = T>) -> (T, BTreeSet<String>) {
     NOTICES.scope(RefCell::default(), async { (work.await, NOTICES.with(RefCell::take)) }).await
@@ -163,7 +162,7 @@ pub(crate) async fn require_software<N: NodeApi>(
     Ok(())
 }
 
-/// Whether a device could use builds with CUDA. Otherwise a task for a GPU stays fit for devices with version 0.2.0.
+/// Whether a device could use builds with CUDA.
 async fn any_cuda(node: &NodeHandle) -> bool {
     let members = peers::members(node).await.unwrap_or_default();
     members.iter().any(|peer| peer.platform.as_ref().is_some_and(|platform| platform.has_cuda()))

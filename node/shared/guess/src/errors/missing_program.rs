@@ -1,5 +1,5 @@
-//! Reads the report of a missing program, such as `sh: 1: tool: not found`. Released command lines rely on these rules, so
-//! they stay as they are; the runner's placeholders notice all other cases.
+//! Reads the report of a missing program, such as `sh: 1: tool: not found`. The runner's placeholders notice all
+//! other cases.
 
 use super::paths::fields_of;
 use crate::shell::{ShellLine, ShellWord, WordRole, line_of};

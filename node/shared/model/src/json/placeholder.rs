@@ -147,7 +147,7 @@ pub fn is_name(text: &str) -> bool {
     names::checked(text, VARIABLE_SIGNS).is_ok()
 }
 
-/// A task's name as it travels in placeholders. Older devices read only English letters, digits, `_` and `-` there, so
+/// A task's name as it travels in placeholders. A stored placeholder has only English letters, digits, `_` and `-`, so
 /// other names are encoded, or hashed if that is too long.
 pub(crate) fn portable(name: &str) -> String {
     if name.is_ascii() && is_name(name) {

@@ -222,6 +222,3 @@ pub enum PortReachability {
     /// Nothing came back.
     Silent,
 }
-
-/// The version of the first release, as its devices are listed.
-pub const FIRST_RELEASE: &str = "0.1.0+fd43b88";

@@ -32,7 +32,7 @@ pub struct CommandFolder {
     pub origin: FolderOrigin,
     /// The first directory of `in`. Without one, the work directory stands for the folder.
     pub tree: Option<InputTree>,
-    /// The details that older devices ignore.
+    /// Further details of the folder.
     pub hints: FolderHints,
 }
 

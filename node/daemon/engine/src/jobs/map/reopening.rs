@@ -78,7 +78,7 @@ impl MapJob {
             let Some(Ok(task)) = listed.task_id.as_ref().map(|task| task.parse()) else { continue };
             let is_wanted = |status| is_bad_end(status) || (with_cancelled && status == Status::Cancelled);
             let Ok(TaskReport { status, .. }) = cluster.node().task(task).await else { continue };
-            // An older node retries a single task without a new report.
+            // The task may have been retried since its failure was reported.
             let is_retried = listed.error.is_some() && (is_open(Some(status)) || status == Status::Completed);
             if is_retried || (is_wanted(status) && reopen_task(cluster, task).await.is_ok()) {
                 files += listed.files as usize;

@@ -24,7 +24,7 @@ pub struct TaskLinks {
 }
 
 impl TaskLinks {
-    /// Replaces names that older devices cannot read in a placeholder, here and in the payload.
+    /// Replaces names that cannot stand in a stored placeholder, here and in the payload.
     pub(super) fn make_portable(&mut self, payload: &mut Box<RawValue>) {
         if self.names.iter().any(|name| portable(name) != *name)
             && let Some(Ok(renamed)) = interpolate::with_portable_names(payload.get()).map(RawValue::from_string)

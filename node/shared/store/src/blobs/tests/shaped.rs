@@ -29,7 +29,7 @@ pub(super) enum Health {
     Frozen,
     /// It changes the groups that it sends.
     Lying,
-    /// It neither sends nor understands terms, like the released versions.
+    /// It neither sends nor understands terms.
     Old,
 }
 
