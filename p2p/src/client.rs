@@ -309,7 +309,6 @@ impl NetworkClient {
 
     /// The last slow handshake since the previous call. It is recorded before the [`NetworkEvent::Up`](crate::NetworkEvent::Up)
     /// of its link.
-    #[doc(hidden)]
     #[must_use]
     pub fn take_slow_handshake(&self) -> Option<SlowHandshake> {
         unpoisoned(self.shared.slow_handshake.write()).take()
@@ -338,14 +337,12 @@ impl NetworkClient {
 
     /// Keeps the link's current connection open until the result is dropped, even if the link moves to a better path.
     /// Streams that cannot be resumed need this.
-    #[doc(hidden)]
     #[must_use]
     pub fn hold(&self, peer: &PeerId) -> Option<Arc<()>> {
         unpoisoned(self.shared.links.read()).get(peer).map(|link| link.queue.holds.clone())
     }
 
     /// Whether the path to a linked peer is known to drop large packets.
-    #[doc(hidden)]
     #[must_use]
     pub fn drops_large_packets(&self, peer: &PeerId) -> bool {
         let host = self.address(peer).as_ref().and_then(addresses::ip);
@@ -353,7 +350,6 @@ impl NetworkClient {
     }
 
     /// Probes the paths to linked peers, and returns all hosts to which large packets are lost. Takes up to 6 s.
-    #[doc(hidden)]
     pub async fn probe_paths(&self) -> BTreeSet<IpAddr> {
         let (answer, answered) = oneshot::channel();
         // If the command cannot be queued, `answer` is dropped with it, and no path is probed.
@@ -368,7 +364,6 @@ impl NetworkClient {
     }
 
     /// The known addresses of the members, whether they are linked or not.
-    #[doc(hidden)]
     pub async fn member_addresses(&self) -> Vec<(PeerId, Vec<Multiaddr>)> {
         let (answer, answered) = oneshot::channel();
         // If the command cannot be queued, `answer` is dropped with it, and the list is empty.
@@ -405,7 +400,6 @@ impl NetworkClient {
 
     /// The peers that are known not to be in one cluster with this node: a connection was made, and the proof of membership
     /// failed.
-    #[doc(hidden)]
     #[must_use]
     pub fn outsiders(&self) -> BTreeSet<PeerId> {
         unpoisoned(self.shared.outsiders.read()).clone()

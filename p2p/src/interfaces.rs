@@ -181,7 +181,6 @@ fn has_routable_address(all: &[LocalAddress], interface_index: u32) -> bool {
 }
 
 /// The IPv4 addresses of this device in local networks, sorted. Addresses of VPNs and containers are left out.
-#[doc(hidden)]
 #[must_use]
 pub fn lan_addresses() -> Vec<Ipv4Addr> {
     let mut lan = Vec::new();
@@ -198,7 +197,6 @@ pub fn lan_addresses() -> Vec<Ipv4Addr> {
 
 /// Orders a node's listen addresses for a ticket, which takes only the first few. Each interface gets one address
 /// before any gets a second, and container bridges come last. Loopback addresses remain only if there are no others.
-#[doc(hidden)]
 #[must_use]
 pub fn ticket_addresses(listening: &[Multiaddr]) -> Vec<Multiaddr> {
     order_for_ticket(listening, &list(&[]))

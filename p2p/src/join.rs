@@ -150,7 +150,6 @@ pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchErro
 }
 
 /// Like [`search`], and lists the devices that it has asked.
-#[doc(hidden)]
 pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> Result<JoinCredentials, SearchError> {
     let me = search.keypair.public().to_peer_id();
     let noise = noise::Config::new(&search.keypair)?;

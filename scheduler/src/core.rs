@@ -75,14 +75,12 @@ impl Scheduler {
     }
 
     /// Lets placement see the blobs in payloads and results (rule 22d). To be called before the first input.
-    #[doc(hidden)]
     pub const fn read_data_with(&mut self, reader: DataReader) {
         self.env.set_data_reader(reader);
     }
 
     /// Lets the core recognise the tasks that it may copy unasked (rule 28e): commands among many, whose output nobody
     /// follows. To be called before the first input.
-    #[doc(hidden)]
     pub const fn recognise_bulk_commands_with(&mut self, test: fn(&TaskSpec) -> bool) {
         self.env.set_bulk_command_test(test);
     }

@@ -132,37 +132,29 @@ pub struct Capacity {
 }
 
 /// The note of a device whose driver measures the CPU that each command wants (rule 26c).
-#[doc(hidden)]
 pub const CPU_WATCH_NOTE: &str = "watches-cpu";
 /// The note of a device whose owner has set no number of tasks. Its replicas need no slots, and its long commands share
 /// theirs (rule 27f). Other devices read this text, so it cannot change.
-#[doc(hidden)]
 pub const DEFAULT_SLOTS_NOTE: &str = "services-by-memory";
 
 impl Capacity {
     /// The entry of `permissions` by which a device says that its version knows directories and read-only data. It is
     /// a permission because coordinators compare those.
-    #[doc(hidden)]
     pub const DATA_CAPABILITY: &'static str = "data";
     /// A task that requires this only takes turns with its dependencies: it starts when they have ended in any way.
-    #[doc(hidden)]
     pub const LANES_CAPABILITY: &'static str = "lanes";
 
     /// The entry of `permissions` by which the owner of a device lets tasks install software.
-    #[doc(hidden)]
     pub const SOFTWARE_PERMISSION: &'static str = "software";
 
     /// The beginning of the entries of `permissions` that name installed software. No owner grants these: a device lists
     /// one when it is ready.
-    #[doc(hidden)]
     pub const SOFTWARE_PREFIX: &'static str = "software:";
 
     /// The beginning of the tags that name the makers of a device's GPUs.
-    #[doc(hidden)]
     pub const GPU_MAKER_TAG: &'static str = "gpu:";
 
     /// The beginning of a device's note about software that it is installing.
-    #[doc(hidden)]
     pub const INSTALLING_NOTE: &'static str = "preparing";
 
     /// Whether the device is installing the software of this permission.
@@ -171,14 +163,12 @@ impl Capacity {
     }
 
     /// Whether the device's sandbox keeps a command without grants inside its directory.
-    #[doc(hidden)]
     #[must_use]
     pub fn confines(&self) -> bool {
         ["network", "filesystem"].iter().all(|limit| self.enforces.contains(*limit))
     }
 
     /// Whether the device's owner has set a number of tasks, which the device must never exceed.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_task_limit(&self) -> bool {
         !self.notes.contains_key(DEFAULT_SLOTS_NOTE)

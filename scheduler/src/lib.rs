@@ -94,9 +94,7 @@ pub use crate::core::{DropCounters, Scheduler};
 pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};
 pub use bytes::Bytes;
 pub use config::SchedulerConfig;
-#[doc(hidden)]
 pub use coordinator::{DROPPED_FROM_JOB, DelayCause, FAILING_IN_JOB, WorkDelay};
-#[doc(hidden)]
 pub use device::LISTED_BLOBS_MAX;
 pub use device::{
     Blocked, CPU_WATCH_NOTE, Capacity, DEFAULT_SLOTS_NOTE, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING,
@@ -112,7 +110,6 @@ pub use input::{AttemptEvent, CommandId, DurableState, NewTask, SchedulerInput, 
 pub use invariant::InvariantViolation;
 pub use member::{ClusterMember, MemberRights, MemberSet};
 pub use message::*;
-#[doc(hidden)]
 pub use placement::fits_soon;
 pub use placement::{
     ContentionTerms, ExplanationRow, FetchEstimate, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate,
@@ -121,7 +118,6 @@ pub use placement::{
     score, unmet, view_hash,
 };
 pub use queue::WaitingTasks;
-#[doc(hidden)]
 pub use record::RerunMark;
 pub use record::{
     AttemptOutcome, CancelAsked, ClosedFact, CommittedFact, DepDone, DeviceFault, Fact, FactKey, FactRecord, LeaseEnd,
@@ -135,7 +131,6 @@ pub use task::{
     Priority, ReadNeeds, Reason, RetryPolicy, Role, SPEC_BYTES_MAX, SpecError, Status, TaskNeeds, TaskSpec, USES_MAX,
     dependency_groups,
 };
-#[doc(hidden)]
 pub use task::{
     BlobSizes, DataReader, JobPlace, LARGE_DATA_BYTES, OutsideGrant, RerunCause, RerunRefusal, RunSandboxes,
     TaskTraits, may_rerun,

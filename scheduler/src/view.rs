@@ -85,7 +85,6 @@ impl<'a> SchedulerView<'a> {
     }
 
     /// How often this device has slept since it started. Others can cause a new incarnation, but not this.
-    #[doc(hidden)]
     #[must_use]
     pub const fn sleeps(&self) -> u32 {
         self.0.env.sleeps()
@@ -98,7 +97,6 @@ impl<'a> SchedulerView<'a> {
     }
 
     /// Whether it hears nobody, although a member that runs tasks may be at work (rule 21a).
-    #[doc(hidden)]
     #[must_use]
     pub fn hears_nobody(&self) -> bool {
         self.0.peers.hears_nobody()
@@ -252,14 +250,12 @@ impl<'a> SchedulerView<'a> {
 
     /// Whether another device has acknowledged that it has a task on its disk.
     #[must_use]
-    #[doc(hidden)]
     pub fn is_stored_by(&self, task: TaskId, device: DeviceId) -> bool {
         self.0.store.is_stored_by(task, device)
     }
 
     /// Whether all attempts that have failed since a task was submitted or retried ran in a sandbox.
     #[must_use]
-    #[doc(hidden)]
     pub fn were_failures_sandboxed(&self, record: &FactRecord) -> bool {
         crate::coordinator::were_failures_sandboxed(record, &self.0.devices)
     }
@@ -319,34 +315,29 @@ impl<'a> SchedulerView<'a> {
     }
 
     /// The open tasks on this device that require installed software.
-    #[doc(hidden)]
     pub fn tasks_with_software(&self) -> impl Iterator<Item = TaskId> + use<'a> {
         self.0.store.needs_software().iter().copied()
     }
 
     /// The GPU of an attempt that runs here, as an index in the `gpus` of this device's capacity.
     #[must_use]
-    #[doc(hidden)]
     pub fn gpu_of(&self, task: TaskId) -> Option<usize> {
         self.0.holder.runs().get(task)?.gpu
     }
 
     /// The leases that wait for a slot here, and whose data should travel meanwhile (rule 28f).
-    #[doc(hidden)]
     pub fn to_fetch_ahead(&self) -> impl Iterator<Item = TaskId> + use<'a> {
         self.0.holder.to_fetch_ahead()
     }
 
     /// The delay of a command that this device coordinates, if no other device may take it over (rule 28e).
     #[must_use]
-    #[doc(hidden)]
     pub fn delay(&self, task: TaskId) -> Option<crate::WorkDelay> {
         self.0.chooser().delay_of(task)
     }
 
     /// The acceptor of a job's command, if it may make the results again that do not arrive from here (rule 28f).
     #[must_use]
-    #[doc(hidden)]
     pub fn awaits_results(&self, task: TaskId) -> Option<DeviceId> {
         let env = &self.0.env;
         let entry = self.0.store.get(task)?;
@@ -357,42 +348,36 @@ impl<'a> SchedulerView<'a> {
 
     /// Whether an attempt has had this device to itself since its start, apart from replicas (rule 24g).
     #[must_use]
-    #[doc(hidden)]
     pub fn runs_alone(&self, task: TaskId) -> bool {
         self.0.holder.runs_alone(task)
     }
 
     /// The holder's note about a lease on any device, if its attempt is suspended.
     #[must_use]
-    #[doc(hidden)]
     pub fn suspension(&self, task: TaskId, lease: &LeasedFact) -> Option<AttemptNote> {
         suspension_of(&self.0.devices, task, lease)
     }
 
     /// Why an attempt on this device is suspended, if it is.
     #[must_use]
-    #[doc(hidden)]
     pub fn suspension_cause(&self, task: TaskId) -> Option<SuspensionCause> {
         self.0.holder.suspension_cause(task)
     }
 
     /// Whether an attempt on this device is suspended because another device may be about to start its task (rule 27).
     #[must_use]
-    #[doc(hidden)]
     pub fn is_isolated(&self, task: TaskId) -> bool {
         self.0.holder.is_isolated(task)
     }
 
     /// Whether a failure of an attempt on this device would count as a preemption (rule 27g).
     #[must_use]
-    #[doc(hidden)]
     pub fn is_disturbed(&self, task: TaskId) -> bool {
         self.0.holder.is_disturbed(task)
     }
 
     /// Whether this device holds a lease of the task.
     #[must_use]
-    #[doc(hidden)]
     pub fn holds(&self, task: TaskId) -> bool {
         self.0.holder.runs().get(task).is_some()
     }

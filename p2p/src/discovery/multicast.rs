@@ -84,7 +84,6 @@ impl MulticastTasks {
 }
 
 /// Whether another program uses UDP port 5353 and does not share it. libp2p only logs that error.
-#[doc(hidden)]
 #[must_use]
 pub fn is_mdns_port_taken() -> bool {
     let is_taken = |any: IpAddr| bind_shared(any).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);

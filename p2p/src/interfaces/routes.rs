@@ -46,7 +46,6 @@ pub struct ClaimedRoute {
 
 /// Asks the system for its routes to this device's subnets and to the unreached nodes. While a VPN is up, it sends an
 /// empty UDP packet to the nodes in those subnets.
-#[doc(hidden)]
 #[must_use]
 pub fn claimed_routes(unreached: &[UnreachedNode]) -> Vec<ClaimedRoute> {
     find_claims(&list(&[]), unreached, source, is_refused_by_firewall)

@@ -16,7 +16,6 @@ const STATUS_OK: [u8; 4] = *b"222\0";
 ///
 /// # Errors
 /// The name has no address, or no name server answers.
-#[doc(hidden)]
 pub fn look_up_host(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     #[cfg(target_os = "linux")]
     if name.parse::<std::net::IpAddr>().is_err()

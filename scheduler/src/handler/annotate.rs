@@ -9,7 +9,6 @@ use crate::view::SchedulerView;
 impl Scheduler {
     /// Adds each fact to the record of its task. It is an input like those of [`Scheduler::handle`]. Ignores tasks
     /// without a record on this device, and kinds of facts that the core interprets.
-    #[doc(hidden)]
     pub fn annotate(&mut self, now: ClockTimes, annotations: impl IntoIterator<Item = (TaskId, Fact)>) {
         self.advance(now);
         for (task, fact) in annotations {
@@ -24,7 +23,6 @@ impl Scheduler {
 
 impl SchedulerView<'_> {
     /// Whether all facts of the task that this device knows are on its disk.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_saved(&self, task: TaskId) -> bool {
         let core = self.core();

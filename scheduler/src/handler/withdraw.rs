@@ -11,7 +11,6 @@ use crate::time::ClockTimes;
 impl Scheduler {
     /// Ends a task as cancelled, unless an attempt runs or has succeeded. It is an input like those of
     /// [`Scheduler::handle`], and is answered like a cancel.
-    #[doc(hidden)]
     pub fn withdraw(&mut self, now: ClockTimes, id: CommandId, task: TaskId) {
         self.advance(now);
         if self.store.entries().contains_key(&task) {

@@ -111,7 +111,6 @@ impl LeaseHolder {
 
 impl Scheduler {
     /// Takes the cores that a command here uses or waits for, in thousandths; an input like any other.
-    #[doc(hidden)]
     pub fn note_cpu_demand(&mut self, now: ClockTimes, task: TaskId, milli: u32) {
         self.advance(now);
         if let Some(command) = self.holder.cpu.commands.get_mut(&task) {

@@ -41,7 +41,6 @@ impl Scheduler {
     }
 
     /// Notes that an attempt here begins or ceases to wait for subtasks; an input like any other.
-    #[doc(hidden)]
     pub fn note_subtask_wait(&mut self, now: ClockTimes, task: TaskId, epoch: Epoch, is_waiting: bool) {
         self.advance(now);
 
@@ -61,7 +60,6 @@ impl Scheduler {
     }
 
     /// Takes the number of handlers here that still work although their attempts have ended; an input like any other.
-    #[doc(hidden)]
     pub fn note_abandoned_handlers(&mut self, now: ClockTimes, count: u32) {
         self.advance(now);
         self.holder.abandoned_handlers = count;

@@ -83,7 +83,6 @@ impl UnmetRequirement {
 
     /// The names of the services that hold what the task needs.
     #[must_use]
-    #[doc(hidden)]
     pub fn services_in_the_way(&self) -> Option<&str> {
         match self.occupant()? {
             DeviceOccupant::Services(names) => Some(names),
@@ -92,7 +91,6 @@ impl UnmetRequirement {
     }
 
     /// The other command that has the task's volume, in words.
-    #[doc(hidden)]
     #[must_use]
     pub fn volume_user(&self) -> Option<String> {
         self.occupant()?.volume_user()

@@ -109,14 +109,12 @@ pub enum UnmetRequirement {
 
 impl UnmetRequirement {
     /// Whether the device lacks [`Capacity::DATA_CAPABILITY`], which no owner can grant.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_newer_version(&self) -> bool {
         matches!(self, Self::Permissions { missing } if missing.iter().any(|name| name == Capacity::DATA_CAPABILITY))
     }
 
     /// The permission that stands for the task's software, if the device lacks only that: it may be installing it.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaited_software(&self) -> Option<&str> {
         let Self::Permissions { missing } = self else { return None };
@@ -135,7 +133,6 @@ impl UnmetRequirement {
     }
 
     /// The name of the task's volume, if the device has every other permission.
-    #[doc(hidden)]
     #[must_use]
     pub fn missing_volume(&self) -> Option<&str> {
         let Self::Permissions { missing } = self else { return None };

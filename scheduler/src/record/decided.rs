@@ -6,7 +6,6 @@ use crate::id::Epoch;
 impl FactRecord {
     /// The lease whose outcome belongs to the decision. If the record lacks the lease, it is rebuilt from its `Closed`,
     /// with the holder as its granter and without a score.
-    #[doc(hidden)]
     #[must_use]
     pub fn decided_lease(&self) -> Option<LeasedFact> {
         let epoch = self.resolve().settled?.verdict.epoch()?;

@@ -133,7 +133,6 @@ impl FactRecord {
     }
 
     /// The failed attempts since the task was submitted or retried, each with its device.
-    #[doc(hidden)]
     pub fn failures(&self) -> impl Iterator<Item = (DeviceId, &AttemptOutcome)> {
         self.facts().filter_map(|fact| match fact {
             Fact::Closed(ClosedFact { epoch, by, close: LeaseEnd::Finished(outcome), .. }) => {

@@ -8,7 +8,6 @@ use crate::task::TaskSpec;
 impl FactRecord {
     /// The lease whose successful outcome should become the result. With side effects, that is the newest attempt that
     /// may have started: a resource has kept that attempt's writes, and refused the writes of older attempts.
-    #[doc(hidden)]
     #[must_use]
     pub fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
         let (lowest, _) = self.resolve().good?;

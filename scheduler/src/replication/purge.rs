@@ -512,7 +512,6 @@ impl Scheduler {
 
     /// Tells the core that this device is short of space. It purges the tasks that it has kept beyond its own retention
     /// for their acceptors (rule 30). `poll` must be drained as after an input.
-    #[doc(hidden)]
     pub fn make_room(&mut self, now: ClockTimes) {
         self.advance(now);
         if self.env.now() >= self.replication.purges.makes_room_from {

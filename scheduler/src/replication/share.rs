@@ -8,7 +8,6 @@ use crate::time::ClockTimes;
 impl Scheduler {
     /// Sends the records of these tasks to a device, which is a replica from then on. Does nothing unless the device is
     /// online and stores tasks of others. Counts as an input: see [`Self::handle`].
-    #[doc(hidden)]
     pub fn share(&mut self, now: ClockTimes, tasks: &[TaskId], device: DeviceId) {
         self.advance(now);
         if self.peers.is_in_session(device) && self.peers.members().replica_hosts().any(|host| host == device) {

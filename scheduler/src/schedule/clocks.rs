@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 /// Clocks that differ by less are both right, milliseconds.
 const SLACK_MS: u64 = 60_000;
 /// A device whose clock is further from the median uses the median instead, milliseconds.
-#[doc(hidden)]
 pub const OUTVOTED_MS: u64 = 3_600_000;
 
 /// The latest time that the clock of an online device can have written, in milliseconds since 1970.

@@ -63,7 +63,6 @@ impl RunStanding {
 
 /// Whether this device leaves the due time of a run with these tasks to the others (rule 32e). If it hears nobody, a run
 /// that it cannot start would wait for their return, although they may have done it or changed the schedule.
-#[doc(hidden)]
 pub fn is_left_to_others<'a>(view: SchedulerView<'_>, mut tasks: impl Iterator<Item = &'a TaskSpec>) -> bool {
     let own = view.own();
     view.hears_nobody() && !(is_available(&own.capacity) && tasks.all(|spec| could_run(spec, own)))

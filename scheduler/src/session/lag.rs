@@ -43,7 +43,6 @@ impl Scheduler {
     /// Notes that the handshake of a link was slow (rule 19d). `devices` is the number of other devices that the transport
     /// has found, whether or not they have connected. To be called before the link's
     /// [`PeerUp`](crate::SchedulerInput::PeerUp).
-    #[doc(hidden)]
     pub fn note_slow_handshake(&mut self, took: TimeSpan, devices: usize) {
         self.peers.has_met_crowd |= devices >= CROWD_PEERS;
         self.peers.sample_lag(took);

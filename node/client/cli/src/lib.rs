@@ -31,11 +31,9 @@ mod spelling;
 mod submit;
 mod typed_line;
 
-#[doc(hidden)]
 pub use describe::submit_line::fuzz_submit_line;
 pub use error::{CliError, ExitKind};
 pub use launcher::EngineError;
-#[doc(hidden)]
 pub use rc_node_map::blocks::fuzz_blocks;
 
 use clap::error::ErrorKind;
@@ -64,7 +62,6 @@ pub fn run_with(launcher: &'static dyn NodeLauncher, pages: &dyn ManualText) -> 
 
 /// Runs the agent for a request with `DEVICE:/path`.
 #[cfg(unix)]
-#[doc(hidden)]
 pub fn run_agent(launcher: &'static dyn NodeLauncher) -> ExitCode {
     exit_code(command::run_agent(launcher))
 }

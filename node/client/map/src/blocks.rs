@@ -108,7 +108,6 @@ impl<R: Read> BlockCutter<R> {
 }
 
 /// The fuzz target: the first bytes choose the rule. The blocks must add up to the input.
-#[doc(hidden)]
 pub fn fuzz_blocks(bytes: &[u8]) {
     let Some(([length, records, marks @ ..], input)) = bytes.split_first_chunk::<6>() else { return };
     let [start, end] = [&marks[..2], &marks[2..]].map(|mark| str::from_utf8(mark).ok().map(str::trim));

@@ -12,7 +12,6 @@ pub use arguments::conform_arguments;
 pub use transport::{OutputWatch, StdioTransport};
 
 /// Entry point for the fuzz target: reads lines of messages, and the arguments in them.
-#[doc(hidden)]
 pub fn fuzz_messages(mut bytes: &[u8]) {
     let list = serde_json::json!({ "type": "array", "items": { "type": "integer" } });
     let schema = serde_json::json!({ "type": "object", "additionalProperties": list });

@@ -103,7 +103,6 @@ impl CliError {
     }
 
     /// A file that cannot be read, written or created; `verb` says which.
-    #[doc(hidden)]
     pub fn file(verb: &str, name: impl std::fmt::Display, error: &std::io::Error) -> Self {
         use std::io::ErrorKind;
         let (exit, hint) = match error.kind() {
@@ -116,13 +115,11 @@ impl CliError {
     }
 
     /// Whether it is the error of a [file](Self::file) on a full disk.
-    #[doc(hidden)]
     pub fn is_disk_full(&self) -> bool {
         [FULL_DISK_HINT, rc_node_client::deliver::NO_ROOM_HINT].contains(&self.hint.as_str())
     }
 
     /// Output that cannot be written. A closed pipe is not an error, e.g. in `rc-node ps | head`.
-    #[doc(hidden)]
     pub fn output(stream: &str, error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => Self::new(ExitKind::Ok, "", "", ""),
@@ -131,7 +128,6 @@ impl CliError {
     }
 
     /// A failed upload or download. `local` explains a file on this side that cannot be read or written.
-    #[doc(hidden)]
     pub fn transfer(error: TransferError, local: impl FnOnce(&std::io::Error) -> Self) -> Self {
         match error {
             TransferError::Node(error) => error.into(),
@@ -140,7 +136,6 @@ impl CliError {
     }
 
     /// The error as part of another message.
-    #[doc(hidden)]
     pub fn in_one_line(&self) -> String {
         let parts = [self.what.as_str(), &self.why, &self.hint];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
@@ -154,7 +149,6 @@ impl CliError {
 
     /// The same error with the command that starts the missing node, which may have a directory of its own.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_start(self, start: &str) -> Self {
         Self { hint: self.hint.replace("`rc-node start`", &format!("`{start} start`")), ..self }
     }

@@ -33,7 +33,6 @@ impl SweepError {
 }
 
 /// The fuzz target: reads the bytes as a table and as a task's output. Every line of JSON that results must be valid.
-#[doc(hidden)]
 pub fn fuzz_tables(bytes: &[u8]) {
     let argv = ["sh", "-c", "echo {a} '{a/.}'", "{#}"].map(String::from);
     let command = SweepCommand { argv: &argv, options: Vec::new(), has_decimal_commas: bytes.len().is_multiple_of(2) };

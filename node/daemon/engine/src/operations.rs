@@ -50,19 +50,16 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The node on which the operations act.
-    #[doc(hidden)]
     pub fn node(&self) -> &N {
         &self.0.node
     }
 
     /// The node, unless it is an imitation.
-    #[doc(hidden)]
     pub fn real_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node runs no commands"))
     }
 
     /// Like [`Self::real_node`], for a request about notifications.
-    #[doc(hidden)]
     pub fn notifying_node(&self) -> Result<&NodeHandle, ApiProblem> {
         self.node()
             .driver_handle()
@@ -74,7 +71,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Longest payload that the node accepts, in bytes.
-    #[doc(hidden)]
     pub fn payload_bytes_max(&self) -> u64 {
         match self.0.node.blobs() {
             Some(blobs) => blobs.payload_bytes_max(),

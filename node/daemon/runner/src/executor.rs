@@ -227,13 +227,11 @@ impl TaskExecutor {
 
     /// Takes over the handlers that earlier executors of this device have abandoned in this process.
     #[must_use]
-    #[doc(hidden)]
     pub fn for_device(self, device: DeviceId) -> Self {
         Self { abandoned: AbandonedHandlers::of_device(device), ..self }
     }
 
     /// The handlers that still run although their attempts have ended.
-    #[doc(hidden)]
     pub const fn abandoned(&self) -> &AbandonedHandlers {
         &self.abandoned
     }
@@ -245,7 +243,6 @@ impl TaskExecutor {
     }
 
     /// As [`start`](Self::start), with settings that the node has chosen for the attempt.
-    #[doc(hidden)]
     pub fn start_with(&self, assignment: AttemptAssignment, settings: Arc<AttemptSettings>) -> bool {
         let inner = Arc::clone(&self.inner);
         let handler = self.registry.get(&assignment.task_type).cloned();
@@ -313,7 +310,6 @@ impl TaskExecutor {
     }
 
     /// Sets the conditions of an attempt's next or current suspension.
-    #[doc(hidden)]
     pub fn set_suspension_terms(&self, task: &str, epoch: u64, terms: rc_node_handler::SuspensionTerms) {
         if let Some(run) = self.find_attempt(task, epoch) {
             run.set_suspension_terms(terms);
@@ -338,7 +334,6 @@ impl TaskExecutor {
     }
 
     /// Whether a running handler would go on beside its retry on another device if the node ended now.
-    #[doc(hidden)]
     pub fn would_overlap_retry(&self) -> bool {
         self.inner.running().values().any(|run| run.would_overlap_retry())
     }

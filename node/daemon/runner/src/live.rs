@@ -94,7 +94,6 @@ impl std::fmt::Debug for LiveFeeds {
 
 impl LiveFeeds {
     /// For the device `me`, within a tokio runtime.
-    #[doc(hidden)]
     pub fn new(me: DeviceId, network: Arc<dyn PeerNetwork>) -> Self {
         Self(Arc::new(LiveFeedsInner {
             me,
@@ -111,13 +110,11 @@ impl LiveFeeds {
     }
 
     /// This device.
-    #[doc(hidden)]
     pub fn me(&self) -> DeviceId {
         self.0.me
     }
 
     /// Sets who knows the leases; until then no copies are accepted.
-    #[doc(hidden)]
     pub fn ask(&self, leases: Arc<dyn LeaseLookup>) {
         // Set once, when the node starts.
         let _ = self.0.leases.set(leases);
@@ -125,7 +122,6 @@ impl LiveFeeds {
 
     /// An attempt begins on this device. The returned sink receives its output. With `patience`, a follower was
     /// announced, and the output waits that long for it.
-    #[doc(hidden)]
     pub fn begin(&self, task: TaskId, epoch: Epoch, patience: Option<Duration>) -> Arc<dyn TaskSink> {
         let key = (task, epoch);
         locked(&self.0.book).begin(key, patience);
@@ -134,7 +130,6 @@ impl LiveFeeds {
     }
 
     /// An attempt on this device goes on under a later lease, with the output so far.
-    #[doc(hidden)]
     pub fn continue_as(&self, task: TaskId, epoch: Epoch, later: Epoch) {
         let copies = locked(&self.0.book).rename((task, epoch), (task, later));
         self.copy((task, later), &copies);
@@ -142,7 +137,6 @@ impl LiveFeeds {
     }
 
     /// An attempt on this device has ended. `epoch` is the lease under which it started.
-    #[doc(hidden)]
     pub fn end(&self, task: TaskId, epoch: Epoch) {
         let mut book = locked(&self.0.book);
         let key = book.name((task, epoch));
@@ -153,7 +147,6 @@ impl LiveFeeds {
 
     /// The order in which an attempt on this device has written: the lengths of its output on stdout, then stderr, then
     /// stdout, and so on. Empty if it has used only one of them, or if its output is long or changes sides often.
-    #[doc(hidden)]
     pub fn order(&self, task: TaskId, epoch: Epoch) -> Vec<usize> {
         let book = locked(&self.0.book);
         let key = book.name((task, epoch));
@@ -191,13 +184,11 @@ impl LiveFeeds {
     }
 
     /// Serves a stream that a peer opened for live data.
-    #[doc(hidden)]
     pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         boxed::spawn_on(&self.0.runtime, serve::serve(self.clone(), peer, stream));
     }
 
     /// Opens a stream to a device, which may be this one, and sends a request.
-    #[doc(hidden)]
     pub async fn open(&self, device: DeviceId, request: wire::LiveRequest) -> io::Result<Box<dyn PeerStream>> {
         let mut first = Vec::new();
         let mut stream: Box<dyn PeerStream> = if device == self.0.me {

@@ -68,7 +68,6 @@ pub fn init(format: LogFormat) {
 }
 
 /// Starts logging only to the file of [`copy_log_to`]. `notices` gets a line for each event that the owner should see.
-#[doc(hidden)]
 pub fn init_for_terminal(notices: mpsc::Sender<String>) {
     let builder = tracing_subscriber::fmt().with_env_filter(EnvFilter::new(FILTER)).with_writer(|| LogFile);
     let log = builder.with_ansi(false).with_target(false).compact().finish();

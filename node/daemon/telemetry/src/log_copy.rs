@@ -12,7 +12,6 @@ const FILE_BYTES_MAX: u64 = 256 << 10;
 static COPY: Mutex<Option<(PathBuf, File)>> = Mutex::new(None);
 
 /// Appends all further lines to this file, too, if it can be written.
-#[doc(hidden)]
 pub fn copy_log_to(path: &Path) {
     *locked(&COPY) = File::options().create(true).append(true).open(path).ok().map(|file| (path.to_owned(), file));
 }

@@ -261,7 +261,6 @@ impl CheckpointRepository {
 }
 
 /// Entry point for the fuzz target: reads bytes as a request and as an answer.
-#[doc(hidden)]
 pub fn fuzz_decode(bytes: &[u8]) {
     let mut all = TaskNotes::default();
     if let Ok(CheckpointRequest::Keep(_, notes)) = serde_json::from_slice(bytes) {

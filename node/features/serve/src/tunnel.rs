@@ -68,7 +68,6 @@ fn head(kind: u8, number: usize) -> [u8; HEAD_BYTES] {
 }
 
 /// Entry point for the fuzz targets: reads the bytes as frames, and as the answer to a check.
-#[doc(hidden)]
 pub fn fuzz_frames(mut bytes: &[u8]) {
     let _ = crate::port::status_of(bytes);
     while let Some(Ok(_)) = futures_util::FutureExt::now_or_never(TunnelFrame::read(&mut bytes)) {}

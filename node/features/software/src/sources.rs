@@ -388,7 +388,6 @@ async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path)
 }
 
 /// Feeds any bytes to the parsers of locks, of the owner's settings and of the tools' output.
-#[doc(hidden)]
 pub fn fuzz_sources(bytes: &[u8]) {
     if let Ok(lock) = SoftwareLock::decode(bytes) {
         assert_eq!(SoftwareLock::decode(&lock.encode()).as_ref(), Ok(&lock));

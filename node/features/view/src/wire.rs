@@ -163,7 +163,6 @@ fn read_frame<T: DeserializeOwned>(frame: &[u8]) -> io::Result<T> {
 }
 
 /// Entry point for the fuzz targets: reads each kind of message, and a listing.
-#[doc(hidden)]
 pub fn fuzz_decode(bytes: &[u8]) {
     drop(read_frame::<ViewGreeting>(bytes));
     drop(read_frame::<ViewRequest>(bytes));

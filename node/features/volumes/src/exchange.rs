@@ -170,7 +170,6 @@ impl VolumeRegistry {
 }
 
 /// Entry point for the fuzz target: reads bytes as a request and as an answer, and lets the rules act on them.
-#[doc(hidden)]
 pub fn fuzz_decode(bytes: &[u8]) {
     let request: VolumeRequest = serde_json::from_slice(bytes).unwrap_or_default();
     let answer: VolumeAnswer = serde_json::from_slice(bytes).unwrap_or_default();

@@ -102,21 +102,18 @@ impl BodyBlobs {
 
     /// The body, if it was too long for the fact. It then counts among the files of its task, and is removed with them.
     #[must_use]
-    #[doc(hidden)]
     pub fn long_body(&self) -> Option<BlobRef> {
         self.body.filter(|blob| blob.bytes > PAYLOAD_BYTES_MAX as u64)
     }
 
     /// The body, if only its private output keeps it out of the fact. It lasts as long as the record.
     #[must_use]
-    #[doc(hidden)]
     pub fn short_body(&self) -> Option<BlobRef> {
         self.body.filter(|blob| blob.bytes <= PAYLOAD_BYTES_MAX as u64)
     }
 
     /// Whether a body may name blobs; much faster than reading it.
     #[must_use]
-    #[doc(hidden)]
     pub fn may_be_in(body: &[u8]) -> bool {
         body.starts_with(BODY_MARK)
     }

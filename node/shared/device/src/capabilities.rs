@@ -117,7 +117,6 @@ const ROOT_VARIABLE: &str = "RC_NODE_SENSORS";
 static TEST_ROOT: std::sync::OnceLock<PathBuf> = std::sync::OnceLock::new();
 
 /// Does what `RC_NODE_SENSORS` does, for tests whose nodes run in their own process. The first call counts.
-#[doc(hidden)]
 pub fn use_test_sensors(root: &str) {
     TEST_ROOT.get_or_init(|| root.into());
 }

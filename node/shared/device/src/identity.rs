@@ -24,7 +24,6 @@ pub const CLUSTER_FILE: &str = "cluster";
 /// The targets of notifications and the recent troubles, sealed to the device's key.
 pub const NOTIFICATIONS_FILE: &str = "notifications";
 /// The open invitation, with its words.
-#[doc(hidden)]
 pub const INVITATION_FILE: &str = "invitation";
 /// The directory of the log.
 pub const LOG_DIR: &str = "log";
@@ -33,7 +32,6 @@ pub const BLOBS_DIR: &str = "blobs";
 /// The directory of the sealed secrets that name this device.
 pub const SECRETS_DIR: &str = "secrets";
 /// The directory with the state of each volume, as a file of JSON, and with their files.
-#[doc(hidden)]
 pub const VOLUMES_DIR: &str = "volumes";
 
 /// Cell with the addresses of a joined cluster's members, one per line, until this device has met one of them.

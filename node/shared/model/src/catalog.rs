@@ -160,7 +160,6 @@ pub struct ScheduleKind;
 
 impl ScheduleKind {
     /// The schedule in a task of this kind.
-    #[doc(hidden)]
     pub fn stored_by(spec: &TaskSpec) -> Option<ScheduleSpec> {
         Self::metadata_of(spec)
     }

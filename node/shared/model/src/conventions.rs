@@ -46,19 +46,15 @@ const fn names<const N: usize>(all: bool) -> [&'static str; N] {
 }
 
 /// The word with which an owner lets commands use the device's GPUs.
-#[doc(hidden)]
 pub const GPU_PERMISSION: &str = "gpu";
 
 /// The variable of an attempt that requires a GPU: the number of the one that it has, or nothing if it has none.
-#[doc(hidden)]
 pub const GPU_VARIABLE: &str = "RC_GPU";
 
 /// The variable with the sensors that an attempt requires, separated by commas.
-#[doc(hidden)]
 pub const SENSORS_VARIABLE: &str = "RC_SENSORS";
 
 /// The variable of an attempt with the id of the lock whose software its task requires.
-#[doc(hidden)]
 pub const SOFTWARE_VARIABLE: &str = "RC_SOFTWARE";
 
 /// Longest time in a request, in seconds: one year.
@@ -168,34 +164,25 @@ pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<Str
 }
 
 /// The variable with the bytes of memory that a task has reserved.
-#[doc(hidden)]
 pub const MEMORY_VARIABLE: &str = "RC_MEMORY";
 
 /// The label with the start of a task's job, in milliseconds since 1970. Its tasks share one check of each URL.
-#[doc(hidden)]
 pub const BEGAN_LABEL: &str = "job_began";
 
 /// The header of an answer with a notice about the versions that the submitted tasks have got; may be repeated.
-#[doc(hidden)]
 pub const NOTICE_HEADER: &str = "rc-notice";
 
 /// The variable of a payload with lines that the runner writes to the command's standard error.
-#[doc(hidden)]
 pub const NOTICE_VARIABLE: &str = "RCNODE_NOTICE";
 /// The label of a task that starts when those in its `after` have ended in any way, with the number of its lane.
-#[doc(hidden)]
 pub const LANE_LABEL: &str = "rc-lane";
 /// The label that says whether the failure of a task is notified.
-#[doc(hidden)]
 pub const NOTIFY_LABEL: &str = "notify";
 /// Its value for never.
-#[doc(hidden)]
 pub const NOTIFY_OFF: &str = "off";
 /// Its value for a command that somebody watches at first.
-#[doc(hidden)]
 pub const NOTIFY_IF_LONG: &str = "if-long";
 /// Somebody who waits at a terminal is likely to have left after this time.
-#[doc(hidden)]
 pub const WATCHED_TIME: std::time::Duration = std::time::Duration::from_mins(10);
 
 /// Whether the submitter of a task has announced that it follows the output.
@@ -207,7 +194,6 @@ pub fn is_followed(spec: &TaskSpec) -> bool {
 /// Whether a task is a command of a batch or of `map`. Like `map` counts any client that keeps no files and follows
 /// no output, which it would see twice.
 #[must_use]
-#[doc(hidden)]
 pub fn is_bulk_command(spec: &TaskSpec) -> bool {
     // A task with a key does not say whether it is followed.
     let is_of_map = || spec.idempotency_key.is_none() && !keeps_files(spec);

@@ -32,14 +32,12 @@ pub fn trouble(kind: TroubleKind, severity: TroubleSeverity, name: &str) -> Trou
 
 impl TroubleView {
     /// Adds the words.
-    #[doc(hidden)]
     #[must_use]
     pub fn saying(self, title: String, cause: &str, advice: impl Into<String>) -> Self {
         Self { title, cause: cause.to_owned(), advice: advice.into(), ..self }
     }
 
     /// Takes in a trouble that this one causes. It is then as grave as that, and shows again if it was dismissed.
-    #[doc(hidden)]
     pub fn add_effect(&mut self, effect: Self) {
         self.severity = self.severity.min(effect.severity);
         self.key = self.key.take().zip(effect.key.as_ref()).map(|(own, other)| format!("{own} {other}"));

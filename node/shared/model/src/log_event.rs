@@ -73,7 +73,6 @@ pub struct AttemptProgress {
 
 impl AttemptProgress {
     /// Updates the resource usage with the known values.
-    #[doc(hidden)]
     pub fn uses(&mut self, usage: ResourceUsage) {
         self.cpu_micros = usage.cpu_micros.or(self.cpu_micros);
         self.memory_bytes_max = usage.memory_bytes_max.max(self.memory_bytes_max);

@@ -190,55 +190,46 @@ impl ApiProblem {
     }
 
     /// The cluster has no software with this id or these words.
-    #[doc(hidden)]
     pub fn software_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SOFTWARE_NOT_FOUND, "there is no such software")
     }
 
     /// The cluster has no secret of this name.
-    #[doc(hidden)]
     pub fn secret_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SECRET_NOT_FOUND, "there is no such secret")
     }
 
     /// The cluster has no service of this name.
-    #[doc(hidden)]
     pub fn service_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(SERVICE_NOT_FOUND, "there is no such service")
     }
 
     /// The cluster has no volume of this name.
-    #[doc(hidden)]
     pub fn volume_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(VOLUME_NOT_FOUND, "there is no such volume")
     }
 
     /// A volume cannot be moved, copied or removed now.
-    #[doc(hidden)]
     pub fn volume_refused(detail: String) -> Self {
         Self::new(ErrorCode::DeviceOnline, detail).named(VOLUME_REFUSED, "that is not possible with the volume now")
     }
 
     /// No device can choose the versions of software now.
-    #[doc(hidden)]
     pub fn software_unavailable(detail: String) -> Self {
         Self::new(ErrorCode::Busy, detail).named(SOFTWARE_UNAVAILABLE, "the cluster cannot get the software")
     }
 
     /// No target of notifications has the name.
-    #[doc(hidden)]
     pub fn target_not_found() -> Self {
         Self::new(ErrorCode::NotFound, "").named(TARGET_NOT_FOUND, "there is no such target")
     }
 
     /// No template has this name.
-    #[doc(hidden)]
     pub fn template_not_found(detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(TEMPLATE_NOT_FOUND, "there is no such template")
     }
 
     /// The browser may only run templates, and follow the jobs that it has started.
-    #[doc(hidden)]
     pub fn templates_only() -> Self {
         Self::new(ErrorCode::ReadOnly, "it sees only the jobs that it has started")
             .named(TEMPLATES_ONLY, "this browser may only run templates")
@@ -246,21 +237,18 @@ impl ApiProblem {
     }
 
     /// This device is a guest, and the result is that of another device's private task.
-    #[doc(hidden)]
     pub fn result_private() -> Self {
         let detail = "this device is a guest, and the task uses --here, a volume or --env-file of another device";
         Self::new(ErrorCode::MayNotSubmit, detail).named(RESULT_PRIVATE, "the task's result is private")
     }
 
     /// This device is a guest, or its owner has switched notifications off.
-    #[doc(hidden)]
     pub fn may_not_notify() -> Self {
         let problem = Self::new(ErrorCode::MayNotSubmit, "it is a guest, or runs with --no-notify");
         problem.named(MAY_NOT_NOTIFY, "this device has no part in the cluster's notifications")
     }
 
     /// The work directory of a task, or a path in it, is not kept.
-    #[doc(hidden)]
     pub fn work_dir_not_found(title: &str, detail: String) -> Self {
         Self::new(ErrorCode::NotFound, detail).named(WORK_DIR_NOT_FOUND, title)
     }

@@ -123,7 +123,6 @@ impl DueTimes {
     }
 
     /// The latest beginning up to `time_ms` that gives the same due times as the present beginning, which is later.
-    #[doc(hidden)]
     #[must_use]
     pub const fn beginning_before(&self, time_ms: u64) -> u64 {
         let RecurrenceRule::Every(begun, step) = self.rule else { return time_ms };
@@ -143,14 +142,12 @@ impl DueTimes {
     }
 
     /// The offset of the time zone from UTC at a time, in seconds, by the data of this device.
-    #[doc(hidden)]
     #[must_use]
     pub fn offset_s(&self, time_ms: u64) -> Option<i32> {
         Some(self.zoned(time_ms / 1_000)?.offset().seconds())
     }
 
     /// The time up to which due times are done here, after a device with this offset has acted on `due_ms`.
-    #[doc(hidden)]
     #[must_use]
     pub fn done_after(&self, due_ms: u64, its_offset_s: Option<i32>) -> u64 {
         let Some((its, own)) = its_offset_s.zip(self.offset_s(due_ms)) else { return due_ms };

@@ -152,7 +152,6 @@ impl TaskProcesses {
 
     /// Moves the processes into a control group, and returns whether all are in it. Their sandbox stays fit for another
     /// program, so the task's process must not be dropped meanwhile.
-    #[doc(hidden)]
     pub fn move_into(&self, group: &TaskCgroup) -> bool {
         let search = MemberSearch::new(proc(), self.leader, self.tier);
         let find = || search.members().into_iter().filter(|pid| !search.is_init(*pid)).collect();

@@ -143,13 +143,11 @@ impl Sandbox {
     }
 
     /// Keeps these paths from all programs, as far as the tier can.
-    #[doc(hidden)]
     pub fn protect(&self, own_paths: Arc<OwnPaths>) {
         *locked(&self.own_paths) = own_paths;
     }
 
     /// The paths that it keeps from programs.
-    #[doc(hidden)]
     pub fn own_paths(&self) -> Arc<OwnPaths> {
         locked(&self.own_paths).current()
     }
@@ -160,7 +158,6 @@ impl Sandbox {
     }
 
     /// Whether a program can get a control group that counts its processes that were killed for memory.
-    #[doc(hidden)]
     pub fn can_count_kills(&self) -> bool {
         self.groups.as_ref().is_some_and(|(_, supported)| supported.memory) && kernel_version() >= [4, 13]
     }
@@ -179,7 +176,6 @@ impl Sandbox {
     ///
     /// # Errors
     /// The system refuses a limit.
-    #[doc(hidden)]
     pub fn counting_group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
         if let Some((groups, supported)) = &self.groups
             && self.can_count_kills()
@@ -236,13 +232,11 @@ impl Sandbox {
     }
 
     /// The path under which a program sees a path that it may read.
-    #[doc(hidden)]
     pub fn read_seen(&self, path: &Path) -> PathBuf {
         if self.tier == SandboxTier::Namespaces { super::mounted_at(path) } else { path.to_owned() }
     }
 
     /// The node's own program.
-    #[doc(hidden)]
     pub fn program(&self) -> &Path {
         &self.config.program
     }
@@ -266,7 +260,6 @@ impl Sandbox {
     }
 
     /// As [`launch`](Self::launch), with the umask for the program.
-    #[doc(hidden)]
     pub async fn launch_with_umask(
         &self,
         program: ProgramSpec,
@@ -277,7 +270,6 @@ impl Sandbox {
     }
 
     /// As [`launch_with_umask`](Self::launch_with_umask), with further ways to reach the program.
-    #[doc(hidden)]
     pub async fn launch_with_channels(
         &self,
         mut program: ProgramSpec,

@@ -166,7 +166,6 @@ pub use windows::{
 pub use worker::{WorkerGrants, WorkerRestrictions};
 
 /// Programs and libraries of common distributions. Read-only.
-#[doc(hidden)]
 pub const SYSTEM_DIRS: [&str; 11] = [
     "/usr",
     "/bin",
@@ -204,13 +203,10 @@ pub const SOFTWARE_DIR: &str = "rc-node-software";
 /// With this after its digits, such a subdirectory is seen as `current`. Files that hold their own path are then equal in all.
 pub const CURRENT_SOFTWARE_SUFFIX: &str = "-env";
 /// A granted directory whose name ends like this is a volume. It is seen under one path on all devices.
-#[doc(hidden)]
 pub const VOLUME_SUFFIX: &str = ".rc-node-volume";
 /// The same for the placeholders of missing programs. A path in `/tmp` would cost the program its usual `/tmp`.
-#[doc(hidden)]
 pub const PLACEHOLDERS_SUFFIX: &str = ".rc-node-placeholders";
 /// The same for the witnesses of missing programs.
-#[doc(hidden)]
 pub const WITNESSES_SUFFIX: &str = ".rc-node-witnesses";
 
 /// The path under which a program with its own file system sees a granted path.

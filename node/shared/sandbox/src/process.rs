@@ -178,33 +178,28 @@ impl SandboxedProcess {
     }
 
     /// Takes the master of its pseudo-terminal. Closing that hangs the terminal up.
-    #[doc(hidden)]
     pub fn take_terminal(&mut self) -> Option<OwnedFd> {
         self.terminal.take()
     }
 
     /// Takes the source of sockets in its network.
-    #[doc(hidden)]
     pub fn take_sockets(&mut self) -> Option<SocketSource> {
         self.sockets.take()
     }
 
     /// The way for further programs into its namespaces, if it has any.
-    #[doc(hidden)]
     #[cfg(target_os = "linux")]
     pub fn entrance(&self) -> Option<crate::SandboxEntrance> {
         self.spawned().filter(|_| self.is_spared && self.tier == SandboxTier::Namespaces)?.entrance()
     }
 
     /// Returns a function that tells whether its sandbox has kept a disk busy. [`wait`](Self::wait) updates the answer.
-    #[doc(hidden)]
     pub fn disk_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let holds_disks = self.spawned().map(SpawnedProgram::holds_disks);
         move || holds_disks.as_ref().is_some_and(|once| once.get().is_some())
     }
 
     /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.
-    #[doc(hidden)]
     pub fn killer(&self) -> impl FnOnce() + Send + use<> {
         let pid = self.id();
         let tier = self.tier;
@@ -230,7 +225,6 @@ impl SandboxedProcess {
     }
 
     /// The same for the state of the processes, too.
-    #[doc(hidden)]
     pub fn activity_sampler(&self) -> impl Fn() -> Option<TreeActivity> + Clone + Send + Sync + 'static + use<> {
         let search = self.member_search();
         let ends = self.end_log();
@@ -243,7 +237,6 @@ impl SandboxedProcess {
     }
 
     /// The ends of processes that its samplers find.
-    #[doc(hidden)]
     pub fn end_log(&self) -> ProcessEndLog {
         self.ends.clone()
     }
@@ -260,7 +253,6 @@ impl SandboxedProcess {
     }
 
     /// All processes of the task. Clones of one such value do not undo each other's suspension or freeze.
-    #[doc(hidden)]
     pub fn processes(&self) -> TaskProcesses {
         let claim = self.spawned().map(SpawnedProgram::claimer);
         TaskProcesses::new(self.id(), self.tier, move || claim.as_ref().is_none_or(|claim| claim()))
@@ -268,7 +260,6 @@ impl SandboxedProcess {
 
     /// Sends SIGTERM to all processes, which may be frozen. None is killed when the leader ends, so a program can finish
     /// although the script that started it has not. Call [`TaskProcesses::kill`] afterwards.
-    #[doc(hidden)]
     pub async fn terminate(&mut self, processes: &TaskProcesses) {
         let was_spared = std::mem::replace(&mut self.is_spared, true);
         let spawned = self.spawned().filter(|_| self.tier != SandboxTier::Namespaces && !was_spared);
@@ -283,7 +274,6 @@ impl SandboxedProcess {
     }
 
     /// Waits until no process is left after [`terminate`](Self::terminate).
-    #[doc(hidden)]
     pub async fn all_ended(&mut self, processes: &TaskProcesses) {
         if !TaskProcesses::are_visible() {
             // A leader that has not been collected counts as a member of its group.
@@ -303,7 +293,6 @@ impl SandboxedProcess {
 
     /// Ends all processes, also suspended ones and those that [`kill_tree`](Self::kill_tree) finds by `marks`. Each gets
     /// SIGTERM, and SIGKILL after `grace`.
-    #[doc(hidden)]
     pub async fn stop(&mut self, processes: &TaskProcesses, marks: Vec<String>, grace: Duration) {
         let until = tokio::time::Instant::now() + grace;
         let mut unfinished = KillOnDrop(Some(processes.clone()));
@@ -329,7 +318,6 @@ impl SandboxedProcess {
 
     /// Returns a function that tells whether all processes of the task only wait for input from pipes, or for each
     /// other. It returns `false` where the system does not tell, and takes a millisecond or more.
-    #[doc(hidden)]
     pub fn input_probe(&self) -> impl Fn() -> bool + Clone + Send + 'static + use<> {
         let search = self.member_search();
         move || tree::awaits_input(&search)

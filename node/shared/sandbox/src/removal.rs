@@ -31,7 +31,6 @@ pub fn remove_tree(parent: BorrowedFd<'_>, name: &Path, unlock: bool) -> io::Res
 }
 
 /// Removes all entries of an open directory as [`remove_tree`] does.
-#[doc(hidden)]
 pub fn empty_tree(top: &OwnedFd, unlock: bool) -> io::Result<()> {
     let prefix = format!(".removed-{:016x}-", getrandom::u64().map_err(io::Error::other)?);
     let mut lift = DeepTreeRemover { top, prefix, count: 0, unlock };

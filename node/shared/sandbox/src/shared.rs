@@ -4,7 +4,6 @@ use super::SandboxTier;
 use std::path::PathBuf;
 
 /// The system kills large processes when memory runs out, so a smaller one was ended by something else.
-#[doc(hidden)]
 pub const VICTIM_BYTES_MIN: u64 = 12 << 20;
 
 /// Settings of a shelter.

@@ -124,7 +124,6 @@ fn own_groups() -> &'static [libc::gid_t] {
 }
 
 /// Whether programs may read and write a device node. `other` is their user, if that is not the node's.
-#[doc(hidden)]
 pub fn may_use_device(path: &Path, other: Option<TaskUser>) -> bool {
     use rustix::fs::Access;
     let Some(user) = other else { return rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK).is_ok() };

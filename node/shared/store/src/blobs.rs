@@ -38,7 +38,6 @@ mod upload_limit;
 mod wire;
 mod withheld;
 
-#[doc(hidden)]
 pub use arrival::fuzz_decode_arrival;
 pub use holdings::{BlobHolding, BlobUse, FreedSpace};
 pub use keepers::BlobHandover;
@@ -54,7 +53,6 @@ pub use store::StoreLimits;
 pub use traffic::BlobTransfer;
 pub use tree::GROUP_BYTES;
 pub use wire::fuzz_decode;
-#[doc(hidden)]
 pub use withheld::{GuestTest, fuzz_decode_readers};
 
 use std::time::Duration;

@@ -65,7 +65,6 @@ async fn open(client: &NetworkClient, device: DeviceId) -> io::Result<(PeerId, S
 }
 
 /// A stream that owns the result of [`NetworkClient::hold`].
-#[doc(hidden)]
 pub fn holding(stream: impl PeerStream, hold: Option<Arc<()>>) -> impl PeerStream {
     InspectReader::new(stream, move |_: &[u8]| {
         let _owned = &hold;

@@ -446,7 +446,6 @@ impl TreeRoot {
 }
 
 /// Entry point for the fuzz target: reads bytes as a root and as an index.
-#[doc(hidden)]
 pub fn fuzz_decode(bytes: &[u8]) {
     drop(TreeRoot::read(&mut &*bytes));
     if let Ok(index) = SegmentIndex::decode(bytes) {

@@ -121,7 +121,6 @@ pub fn named(paths: &[PathBuf]) -> String {
 }
 
 /// The fuzz target. A command can change the record, whose paths must stay in the folder.
-#[doc(hidden)]
 pub fn fuzz_record(bytes: &[u8]) {
     for path in serde_json::from_slice::<FolderRecord>(bytes).unwrap_or_default().sent.keys() {
         assert!(path.0.components().chain(path.partner().0.components()).all(|it| matches!(it, Component::Normal(_))));

@@ -222,7 +222,6 @@ pub async fn store_tar(
 }
 
 /// Entry point for the fuzz target: lists an archive.
-#[doc(hidden)]
 pub fn fuzz_tar(mut bytes: &[u8]) {
     let mut listing = TarListing::default();
     while let Some(Ok(Some(header))) = TarHeader::read(&mut bytes).now_or_never() {

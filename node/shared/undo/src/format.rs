@@ -229,7 +229,6 @@ pub(crate) fn histories(lines: impl Iterator<Item = JournalLine>) -> BTreeMap<Pa
 }
 
 /// The fuzz target: reads bytes as a journal.
-#[doc(hidden)]
 pub fn fuzz_journal(bytes: &[u8]) {
     drop(histories(lines(bytes)));
 }

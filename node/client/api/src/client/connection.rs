@@ -98,19 +98,16 @@ impl ApiClient {
     }
 
     /// Announces with all further requests that this client follows the output of the tasks that it submits.
-    #[doc(hidden)]
     pub const fn set_follows(&mut self, follows: bool) {
         self.follows = follows;
     }
 
     /// Lets the next batch start before it is answered, and names the id that it gets unless it has a key.
-    #[doc(hidden)]
     pub const fn set_early_batch(&mut self, batch: Option<BatchId>) {
         self.early_batch = batch;
     }
 
     /// Asks with all further requests, also of [another](Self::another) client, for small files inside results.
-    #[doc(hidden)]
     pub const fn set_takes_inline(&mut self, takes_inline: bool) {
         self.takes_inline = takes_inline;
     }
@@ -271,7 +268,6 @@ impl ApiClient {
     }
 
     /// Calls a route and parses its answer.
-    #[doc(hidden)]
     pub async fn call<A: DeserializeOwned, Q>(&mut self, call: ApiCall<A, Q>) -> Result<A, ClientError> {
         self.request(call.method, &call.uri, call.body).await?.json()
     }

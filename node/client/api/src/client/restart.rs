@@ -53,7 +53,6 @@ pub(super) struct NodeReturns {
 }
 
 /// Tells this user once about each absence of the node.
-#[doc(hidden)]
 pub fn report_restarts_to(user: &'static (dyn UserDialog + Sync)) {
     USER.get_or_init(|| user);
 }
@@ -80,7 +79,6 @@ fn note_absence() -> Instant {
 
 impl ClientError {
     /// Whether the node has stopped, or is stopping.
-    #[doc(hidden)]
     pub fn is_node_away(&self) -> bool {
         match self {
             Self::NoDaemon { .. } | Self::Broken(_) => true,
@@ -92,11 +90,9 @@ impl ClientError {
 
 impl ApiClient {
     /// The notice of [`Self::wait_for_restart`].
-    #[doc(hidden)]
     pub const RESTART_NOTICE: &str = "rc-node: the node on this device has stopped; waiting for it to start again";
 
     /// Waits up to a minute for a node that has stopped. Returns whether it runs again.
-    #[doc(hidden)]
     pub async fn wait_for_restart(&mut self) -> bool {
         let is_relapse = self.returns.last_at.is_some_and(|at| at.elapsed() < RESTART_PAUSE);
         self.returns.relapses = if is_relapse { self.returns.relapses + 1 } else { 0 };
@@ -123,7 +119,6 @@ impl ApiClient {
     }
 
     /// Connects before a request that must not be sent twice; waits if the node is being restarted.
-    #[doc(hidden)]
     pub async fn connect_through_restart(&mut self) -> Result<(), ClientError> {
         match self.connect().await {
             Err(error) if !self.wait_for_restart().await => Err(error),
@@ -132,7 +127,6 @@ impl ApiClient {
     }
 
     /// Calls a route that is safe to repeat, and calls it again after a restart of the node.
-    #[doc(hidden)]
     pub async fn call_through_restart<A: DeserializeOwned, Q>(
         &mut self,
         call: ApiCall<A, Q>,

@@ -72,7 +72,6 @@ fn has_same_pages(mut database: impl Read, mut log: impl Read, mut result: impl 
 }
 
 /// The fuzz target: reads the bytes as a database, its log and a result.
-#[doc(hidden)]
 pub fn fuzz_database_log(bytes: &[u8]) {
     drop(has_same_pages(bytes, bytes, bytes));
 }

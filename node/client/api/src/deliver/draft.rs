@@ -147,7 +147,6 @@ struct AgentAttempt {
 static ATTEMPT: OnceLock<AgentAttempt> = OnceLock::new();
 
 /// Names drafts after an attempt instead of this process: in a sandbox, all attempts have the same process id.
-#[doc(hidden)]
 pub fn name_drafts_after(task: &str, epoch: u64) {
     ATTEMPT.get_or_init(|| AgentAttempt { task: task.to_owned(), epoch });
 }

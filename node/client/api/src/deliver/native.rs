@@ -95,7 +95,6 @@ fn read_head(file: &mut (impl Read + Seek), offset: u64) -> Option<Vec<u8>> {
 }
 
 /// The fuzz target: reads bytes as machine code.
-#[doc(hidden)]
 pub fn fuzz_native_header(bytes: &[u8]) {
     NativePlatform::read(std::io::Cursor::new(bytes));
 }

@@ -24,7 +24,6 @@ const FILE_SLACK_BYTES: u64 = 256 << 10;
 /// A command may keep its drafts until an earlier one has finished, so no draft waits for it for longer.
 const PLACEMENT_PATIENCE: Duration = Duration::from_secs(2);
 /// The advice for results that do not fit.
-#[doc(hidden)]
 pub const NO_ROOM_HINT: &str = "free some space on this device: `rc-node undo --forget` deletes the originals of a run, and --no-backup keeps none";
 
 /// The drafts of this process.

@@ -195,7 +195,6 @@ fn expanded(mut text: &str, known: &EnvVariables) -> Result<String, EnvMistake> 
 }
 
 /// The fuzz target.
-#[doc(hidden)]
 pub fn fuzz_env_file(bytes: &[u8]) {
     _ = parse(&String::from_utf8_lossy(bytes), &mut EnvVariables::new());
 }

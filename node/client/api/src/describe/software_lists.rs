@@ -177,7 +177,6 @@ impl ListedSoftware {
 
     /// Like [`Self::of_file`], for a user who may read neither variables nor all files.
     /// `find` gives the path of an allowed file.
-    #[doc(hidden)]
     pub fn of_allowed_file(path: &Path, find: impl Fn(&Path) -> io::Result<PathBuf>) -> Result<Self, InvalidSoftware> {
         let names = |dir: &Path| find(&dir.join(".")).map_or_else(|_| Vec::new(), |dir| names_in(&dir));
         let read = |path: &Path| read_bounded(&find(path)?);

@@ -195,7 +195,6 @@ impl Checkup {
     }
 
     /// The nodes that a device which is alone could join. Of their announcements, only parsed addresses are passed on.
-    #[doc(hidden)]
     pub async fn nearby(&self) -> NearbyView {
         let mut view = NearbyView::default();
         view.expects_members = self.given.is_some();

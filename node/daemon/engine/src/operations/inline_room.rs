@@ -19,7 +19,6 @@ fn bytes_in(dir: &Path) -> u64 {
 
 impl<N: NodeApi> ClusterOperations<N> {
     /// The room for files inside a new task. There is none, which is the default value, if the log is long.
-    #[doc(hidden)]
     pub async fn inline_room(&self) -> InlineRoom {
         let Some(handle) = self.node().driver_handle() else { return InlineRoom::default() };
         let log_dir = handle.log_dir().to_owned();

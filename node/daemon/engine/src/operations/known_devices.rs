@@ -121,7 +121,6 @@ impl KnownDevices {
 
 impl<N: NodeApi> ClusterOperations<N> {
     /// The devices' names. They may be slightly out of date, and are empty if the node does not answer.
-    #[doc(hidden)]
     pub async fn names(&self) -> KnownDevices {
         let mut cached = self.0.devices.lock().await;
         let is_fresh = cached.read_at.is_some_and(|read_at| read_at.elapsed() < NAMES_TTL);
@@ -134,7 +133,6 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Like [`Self::names`], but bypasses the cache. Use it to look up a name that a user typed: a device that left and
     /// joined again has its old name, but another id.
-    #[doc(hidden)]
     pub async fn names_now(&self) -> KnownDevices {
         self.forget_names().await;
         self.names().await

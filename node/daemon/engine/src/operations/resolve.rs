@@ -90,7 +90,6 @@ fn no_batch(text: &str) -> ApiProblem {
 
 impl<N: NodeApi> ClusterOperations<N> {
     /// Finds a task to read. `last` is the newest one accepted on this device, else in the cluster.
-    #[doc(hidden)]
     pub async fn resolve(&self, text: &str) -> Result<TaskId, ApiProblem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
@@ -110,7 +109,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Finds a task to change: the only match. `last` is only a task that this device accepted.
-    #[doc(hidden)]
     pub async fn resolve_own(&self, text: &str) -> Result<TaskId, ApiProblem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
@@ -126,7 +124,6 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// Like [`Self::resolve_own`], but ignores ended tasks if several tasks have the same name.
-    #[doc(hidden)]
     pub async fn resolve_open(&self, text: &str) -> Result<TaskId, ApiProblem> {
         let ambiguity = match self.resolve_own(text).await {
             Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::Ambiguous) => problem,

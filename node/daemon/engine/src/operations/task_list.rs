@@ -29,7 +29,6 @@ pub struct TaskListing {
 
 impl<N: NodeApi> ClusterOperations<N> {
     /// Lists tasks. Leaves out system tasks, unless the query asks for their type with `open_of`.
-    #[doc(hidden)]
     pub async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, ApiProblem> {
         let limit = query.limit.unwrap_or(LIST_DEFAULT);
         if !(1..=LIST_MAX).contains(&limit) {

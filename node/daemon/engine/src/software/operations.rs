@@ -36,7 +36,6 @@ tokio::task_local! {
 }
 
 /// Does the work of one request, and also returns the notices about the versions that its tasks have got.
-#[doc(hidden)]
 pub async fn with_software_notices<T>(work: impl Future<Output = T>) -> (T, BTreeSet<String>) {
     NOTICES.scope(RefCell::default(), async { (work.await, NOTICES.with(RefCell::take)) }).await
 }

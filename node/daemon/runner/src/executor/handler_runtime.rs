@@ -31,7 +31,6 @@ thread_local! {
 }
 
 /// The attempt whose handler runs on this thread, or has spawned the task that does.
-#[doc(hidden)]
 pub fn current_attempt() -> Option<TaskContext> {
     RUNTIME_STATE.with(|state| locked(&state.get()?.attempt).clone())
 }

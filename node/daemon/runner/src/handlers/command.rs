@@ -60,7 +60,6 @@ use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
 use supervision::output::StdinFeed;
 use supervision::supervise::supervise;
-#[doc(hidden)]
 pub use supervision::warm::WarmPool;
 #[cfg(unix)]
 use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
@@ -196,7 +195,6 @@ impl CommandHandler {
 
     /// Keeps the read-only data of commands below this directory, in place of the work root.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_data_in(mut self, base: &Path) -> Self {
         self.data = DataCache::new(base, &self.shelter);
         self
@@ -213,7 +211,6 @@ impl CommandHandler {
     /// Treats its commands as the processes of a worker's handler. Their output says nothing about their end, and only an
     /// observed kill runs their task again.
     #[must_use]
-    #[doc(hidden)]
     pub fn for_worker(self) -> Self {
         Self { runs_worker: true, ..self }
     }

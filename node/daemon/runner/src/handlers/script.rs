@@ -58,7 +58,6 @@ impl ScriptHandler {
 
     /// Applies the variables and limits of a worker's offer, and lets the program change its `files`.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_offer(self, offer: OfferedHandler) -> Self {
         Self { offer: Some(offer), ..self }
     }

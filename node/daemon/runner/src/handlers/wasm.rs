@@ -322,7 +322,6 @@ fn load_and_run_in(interpreter: &engine::WasmInterpreter, bytes: &[u8]) {
 }
 
 /// Fuzz target: calls a function of a module. `None` if it does not return.
-#[doc(hidden)]
 pub fn fuzz_call(module: &[u8], function: &str, args: &[i64]) -> Option<Vec<Value>> {
     FUZZ_INTERPRETER.with(|interpreter| {
         let module = interpreter.load(module).ok()?;

@@ -67,7 +67,6 @@ pub struct MetricCounts {
 
 impl MetricCounts {
     /// Counts the end of a task that this device accepted.
-    #[doc(hidden)]
     pub fn task_ended(&mut self, record: &FactRecord) {
         let state = record.resolve();
         *self.ended.entry(state.status().word()).or_default() += 1;
@@ -81,7 +80,6 @@ impl MetricCounts {
     }
 
     /// Counts the end of an attempt on this device.
-    #[doc(hidden)]
     pub fn attempt_over(&mut self, task_type: &str, close: &LeaseEnd) {
         let what = match close {
             LeaseEnd::Finished(outcome) if !outcome.waits_for_data() => {
@@ -99,7 +97,6 @@ impl MetricCounts {
     }
 
     /// Finds the end of a lease among a task's facts.
-    #[doc(hidden)]
     pub fn close_of(record: &FactRecord, epoch: rc_scheduler::Epoch) -> Option<&rc_scheduler::ClosedFact> {
         record.facts().find_map(|fact| match fact {
             Fact::Closed(closed) if closed.epoch == epoch => Some(closed),

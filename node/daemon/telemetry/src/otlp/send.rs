@@ -68,7 +68,6 @@ impl SpanExporter {
     }
 
     /// Queues spans without waiting; drops them if the queue is full.
-    #[doc(hidden)]
     pub fn take(&self, spans: Vec<TraceSpan>) {
         let count = spans.len() as u64;
         if count > 0 && self.queue.try_send(spans).is_err() {

@@ -85,7 +85,6 @@ fn cut_at(value: &str, home: &str) -> Vec<String> {
 }
 
 /// Reads any bytes as the output of an activation.
-#[doc(hidden)]
 pub fn fuzz_activation(bytes: &[u8]) {
     for (name, version) in super::system_packages::read_database(&String::from_utf8_lossy(bytes)) {
         crate::python_version::admits_release(name, version);

@@ -229,7 +229,6 @@ impl<'a> LayerUnpacker<'a> {
 }
 
 /// Applies any bytes as a layer, twice. Nothing beside the root may change.
-#[doc(hidden)]
 pub fn fuzz_layer(bytes: &[u8]) {
     let Ok(dir) = tempfile::tempdir() else { return };
     let root = dir.path().join("root");

@@ -61,7 +61,6 @@ impl NeededLibraries {
 }
 
 /// Entry point for the fuzz targets.
-#[doc(hidden)]
 pub fn fuzz_libraries(bytes: &[u8]) {
     drop(NeededLibraries::read(std::io::Cursor::new(bytes)));
 }

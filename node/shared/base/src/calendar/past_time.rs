@@ -55,7 +55,6 @@ pub fn parse_past_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, Str
 }
 
 /// Entry point for the fuzz target.
-#[doc(hidden)]
 pub fn fuzz_parse(bytes: &[u8]) {
     drop(parse_past_time(&String::from_utf8_lossy(bytes), &ZonedDateTime::default()));
 }

@@ -23,7 +23,6 @@ impl LocalTime {
 
 impl PolicyTime {
     /// The local time; `None` if the clock has not been set.
-    #[doc(hidden)]
     pub fn local(&self) -> Option<LocalTime> {
         (self.wall_ms >= SET_MS).then(|| self.at(self.wall_ms))
     }
@@ -34,13 +33,11 @@ impl PolicyTime {
     }
 
     /// The start of the minute that is `minutes` after the current one, in milliseconds since 1970.
-    #[doc(hidden)]
     pub const fn minutes_on(&self, minutes: u16) -> u64 {
         self.wall_ms - self.wall_ms % 60_000 + minutes as u64 * 60_000
     }
 
     /// Formats a later time for users: `22:14`, `sat 22:14`, or with the number of days.
-    #[doc(hidden)]
     pub fn say(&self, wall_ms: u64) -> String {
         let now = self.at(self.wall_ms);
         let then = self.at(wall_ms);

@@ -81,7 +81,6 @@ impl DeviceSampler {
     }
 
     /// Keeps the device from sleeping while it is `busy` on mains power. Call it after each sample of the power.
-    #[doc(hidden)]
     pub fn keep_awake(&mut self, busy: bool) {
         let on_mains = self.now.battery.is_none_or(|battery| battery.charging != Some(false));
         self.locks.follow(&self.roots, busy, on_mains);

@@ -133,7 +133,6 @@ pub struct PolicyHandle(mpsc::Sender<PendingPolicyCommand>);
 
 impl PolicyHandle {
     /// Creates a handle and the receiving end.
-    #[doc(hidden)]
     pub fn new() -> (Self, mpsc::Receiver<PendingPolicyCommand>) {
         let (sender, receiver) = mpsc::channel(16);
         (Self(sender), receiver)
@@ -162,7 +161,6 @@ impl PolicyHandle {
     }
 
     /// Replaces limits of the configuration file and the flags until the node stops; `None` removes one.
-    #[doc(hidden)]
     pub async fn configure(&self, limits: BTreeMap<LimitKey, Option<String>>) -> Result<PolicyReport, PolicyError> {
         self.ask(PolicyCommand::Configure(limits)).await
     }

@@ -94,7 +94,6 @@ impl LimitKey {
     }
 
     /// A suggestion for a name that no limit has.
-    #[doc(hidden)]
     pub fn like(word: &str) -> String {
         let names = || Self::ALL.iter().map(|key| key.word());
         match nearest(word, names()) {

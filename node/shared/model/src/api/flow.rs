@@ -59,7 +59,6 @@ pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
 }
 
 /// The same, with this meaning for the values of `each` and `set`.
-#[doc(hidden)]
 pub fn parse_flow_with(bytes: &[u8], given_values: GivenValues) -> Result<FlowPlan, InvalidRequest> {
     let invalid = |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
     let text = std::str::from_utf8(bytes).map_err(|error| InvalidRequest::new("body", error.to_string()))?;

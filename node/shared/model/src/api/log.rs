@@ -64,7 +64,6 @@ impl LogView {
     }
 
     /// The line for output at an offset of a stream.
-    #[doc(hidden)]
     pub fn of_output(stream: String, offset: u64, bytes: Vec<u8>) -> Self {
         match String::from_utf8(bytes) {
             Ok(text) => Self::Output { stream, offset, text: Some(text), base64: None },

@@ -193,14 +193,12 @@ impl ScheduleTrouble {
     pub const FAILED: &str = "failed";
 
     /// A trouble without a run.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(kind: &str, detail: String) -> Self {
         Self { kind: kind.to_owned(), detail, ..Self::default() }
     }
 
     /// The same trouble of a run.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_run(self, run: &ScheduleRunView) -> Self {
         let ScheduleRunView { due_at, task_id, batch_id, device, .. } = run.clone();

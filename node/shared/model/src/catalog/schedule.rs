@@ -60,7 +60,6 @@ impl ScheduleSpec {
     }
 
     /// Lets the due times after `after_ms` count, for a schedule that a clock that was ahead has stored (rule 32f).
-    #[doc(hidden)]
     pub fn count_from(&mut self, after_ms: u64) {
         if self.begun_ms > after_ms
             && let Ok(times) = self.due_times()

@@ -42,7 +42,6 @@ impl DataEntry {
     }
 
     /// The same with the text of the command, which tells whether a colon belongs to the URL.
-    #[doc(hidden)]
     pub fn of_url_for(word: &str, command: &str) -> Self {
         let path_at = path_start(word);
         let last = word[path_at..].split(['?', '#']).next().and_then(|path| path.rsplit('/').next());

@@ -10,7 +10,6 @@ use serde_json::Value;
 /// The field that is `true` in the result of a command whose work directory was kept.
 pub const KEPT_FIELD: &str = "workdir_kept";
 /// The field in the result of a failed command that names a likely cause which its own output does not.
-#[doc(hidden)]
 pub const HINT_FIELD: &str = "hint";
 
 /// Ends the entry of a symbolic link in `files_skipped`. Stored results without `files_skipped_kinds` are read by it.

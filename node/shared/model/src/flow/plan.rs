@@ -137,7 +137,6 @@ impl FlowPlan {
     }
 
     /// Like [`Self::new`], but tells a fault of `set` from a fault of the file.
-    #[doc(hidden)]
     pub fn with_variables(
         definition: &FlowDefinition,
         set: &BTreeMap<String, DocumentNode>,

@@ -56,14 +56,12 @@ impl JobKind {
 
 impl BatchView {
     /// The kind of the job.
-    #[doc(hidden)]
     #[must_use]
     pub fn job_kind(&self) -> JobKind {
         JobKind::from_word(&self.kind)
     }
 
     /// The job that this batch is only a part of: the `map` that has detached these commands.
-    #[doc(hidden)]
     #[must_use]
     pub fn parent_job(&self) -> Option<BatchId> {
         map_of_detached_batch(self.name.as_deref()?)
@@ -72,7 +70,6 @@ impl BatchView {
 
 impl JobView {
     /// The kind of the job.
-    #[doc(hidden)]
     #[must_use]
     pub fn job_kind(&self) -> JobKind {
         JobKind::from_word(&self.kind)

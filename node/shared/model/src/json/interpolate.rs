@@ -150,14 +150,12 @@ pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Re
 ///
 /// # Errors
 /// Such a result stands where nothing protects it.
-#[doc(hidden)]
 pub fn with_protected_results(json: &str, left: &BTreeMap<String, String>) -> Result<Option<String>, UnsafeValue> {
     // `fill` names the results that are missing.
     protected_results(json, |reference| value(reference, left).and_then(as_text).ok())
 }
 
 /// Whether a command's script splits a result with quotes into words, which those quotes do not group.
-#[doc(hidden)]
 pub fn splits_quoted_result(json: &str, left: &BTreeMap<String, String>) -> bool {
     let has_quotes = |text: String| text.contains(['"', '\'']);
     // Two plain words need protection exactly where the shell splits them.

@@ -201,7 +201,6 @@ pub enum PassedOn {
 
 impl PassedOn {
     /// Whether a payload is so long that the part which is passed on is not parsed.
-    #[doc(hidden)]
     pub const fn is_long(payload: &[u8]) -> bool {
         payload.len() > rc_scheduler::PAYLOAD_BYTES_MAX
     }

@@ -253,7 +253,6 @@ fn allow_command(allow: &[String]) -> String {
 
 impl CodedReason {
     /// The end of a sentence, with the line that removes all these obstacles. Empty unless permissions are all it takes.
-    #[doc(hidden)]
     pub fn how_to_allow(device: &str, unmet: &[Self]) -> String {
         let words = unmet.iter().map(|reason| match reason.kind() {
             ReasonKind::TypeNotAllowed { task_type } => Some(vec![task_type.clone()]),

@@ -108,7 +108,6 @@ pub struct PeriodCounts {
 
 impl PeriodCounts {
     /// Counts a task if it ended in this period, and the time of its attempts within the period.
-    #[doc(hidden)]
     pub fn add(&mut self, row: &EndedRow, by: GroupBy, from: u64, to: u64) {
         for (device, began, ended) in &row.busy {
             let busy = (*ended).min(to).saturating_sub((*began).max(from));
@@ -140,7 +139,6 @@ impl PeriodCounts {
     }
 
     /// Adds the counts of another device.
-    #[doc(hidden)]
     pub fn merge(&mut self, other: &Self) {
         self.all.merge(&other.all);
         for (key, tally) in &other.by {

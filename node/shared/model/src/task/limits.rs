@@ -100,7 +100,6 @@ impl SandboxOptions {
 
     /// Whether the task's own limits let it read a file. It reads the disk, to follow links.
     #[cfg(feature = "wasm")]
-    #[doc(hidden)]
     pub fn admits(&self, file: &std::path::Path) -> bool {
         let real = file.canonicalize().ok().filter(|_| file.is_absolute());
         let has = |allowed: &PathBuf| {

@@ -171,7 +171,6 @@ impl BatchHead {
     }
 
     /// The `extra` of the task that describes a large batch. Its id depends on the alphabetical order of the fields.
-    #[doc(hidden)]
     pub fn encode_sorted(&self) -> Bytes {
         let sorted = serde_json::to_value(self).and_then(|sorted| serde_json::value::to_raw_value(&sorted)).ok();
         let batch = sorted.as_deref().map_or(LazyField::Unset, LazyField::Json);

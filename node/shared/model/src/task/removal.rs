@@ -47,7 +47,6 @@ impl TaskReport {
 
 impl ResultView {
     /// Whether the task's files were removed.
-    #[doc(hidden)]
     #[must_use]
     pub fn are_files_removed(&self) -> bool {
         says_removed(self.cause.as_ref())

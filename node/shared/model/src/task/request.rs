@@ -193,14 +193,12 @@ impl TaskRequest {
     ///
     /// # Panics
     /// The payload has a map whose keys are not strings.
-    #[doc(hidden)]
     pub fn new(task_type: &str, payload: &impl Serialize) -> Self {
         let payload = to_raw_value(payload).expect("all keys are strings");
         Self { task_type: task_type.to_owned(), payload, ..Self::default() }
     }
 
     /// A request to run a command.
-    #[doc(hidden)]
     pub fn command(payload: &CommandPayload<'_>) -> Self {
         Self::new(CommandPayload::TASK_TYPE, payload)
     }
@@ -240,7 +238,6 @@ impl TaskRequest {
     }
 
     /// Replaces names of devices by their ids, as far as `ids` has them.
-    #[doc(hidden)]
     pub fn fix_devices(&mut self, ids: &BTreeMap<String, String>) {
         let lists = [&mut self.requirements.only_devices, &mut self.requirements.exclude_devices];
         for name in lists.into_iter().flatten() {

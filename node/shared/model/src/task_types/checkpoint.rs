@@ -83,7 +83,6 @@ pub(super) fn checkpoint(
 }
 
 /// Whether a task asks for checkpoints.
-#[doc(hidden)]
 #[must_use]
 pub fn has_checkpoints(spec: &TaskSpec) -> bool {
     spec.required_permissions.contains(CHECKPOINT_CAPABILITY)

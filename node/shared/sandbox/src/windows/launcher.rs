@@ -89,7 +89,6 @@ impl Sandbox {
     }
 
     /// Never, because there are no kills to count.
-    #[doc(hidden)]
     pub const fn can_count_kills(&self) -> bool {
         false
     }
@@ -98,7 +97,6 @@ impl Sandbox {
     ///
     /// # Errors
     /// None on Windows.
-    #[doc(hidden)]
     pub fn counting_group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
         self.group(limits)
     }
@@ -125,17 +123,14 @@ impl Sandbox {
     }
 
     /// The path under which a program sees a path that it may read.
-    #[doc(hidden)]
     pub fn read_seen(&self, path: &Path) -> PathBuf {
         path.to_owned()
     }
 
     /// A job object keeps no file from a program.
-    #[doc(hidden)]
     pub fn protect(&self, _: std::sync::Arc<crate::own_paths::OwnPaths>) {}
 
     /// The paths that it keeps from programs: none.
-    #[doc(hidden)]
     pub fn own_paths(&self) -> std::sync::Arc<crate::own_paths::OwnPaths> {
         std::sync::Arc::default()
     }
@@ -151,7 +146,6 @@ impl Sandbox {
     }
 
     /// Starts a program. Windows has neither a umask nor such channels.
-    #[doc(hidden)]
     pub async fn launch_with_channels(
         &self,
         program: ProgramSpec,

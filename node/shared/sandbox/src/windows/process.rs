@@ -99,7 +99,6 @@ pub struct TaskProcesses(Arc<JobObject>);
 
 impl TaskProcesses {
     /// No process can move to another job.
-    #[doc(hidden)]
     pub const fn move_into(&self, _group: &super::TaskCgroup) -> bool {
         false
     }
@@ -149,7 +148,6 @@ impl SandboxedProcess {
     }
 
     /// No program has a network of its own.
-    #[doc(hidden)]
     pub const fn take_sockets(&mut self) -> Option<SocketSource> {
         None
     }
@@ -171,20 +169,17 @@ impl SandboxedProcess {
     }
 
     /// The same in the form that Unix has. Windows does not say whether a process waits for a core.
-    #[doc(hidden)]
     pub fn activity_sampler(&self) -> impl Fn() -> Option<crate::TreeActivity> + Clone + Send + Sync + 'static + use<> {
         let job = Arc::clone(&self.job);
         move || job.usage().map(|usage| crate::TreeActivity { usage, ..Default::default() })
     }
 
     /// The ends of processes that its samplers find.
-    #[doc(hidden)]
     pub const fn end_log(&self) -> ProcessEndLog {
         ProcessEndLog
     }
 
     /// All processes of the task.
-    #[doc(hidden)]
     pub fn processes(&self) -> TaskProcesses {
         TaskProcesses(Arc::clone(&self.job))
     }
@@ -211,7 +206,6 @@ impl SandboxedProcess {
     }
 
     /// Kills all processes: Windows has no signal that asks a program to end.
-    #[doc(hidden)]
     pub async fn stop(&mut self, _processes: &TaskProcesses, marks: Vec<String>, _grace: Duration) {
         self.kill_tree(marks).await;
     }

@@ -14,7 +14,6 @@ const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Arrival, Duration
 
 impl BlobRepository {
     /// The part of these blobs that this device has.
-    #[doc(hidden)]
     pub async fn arrival(&self, blobs: &[BlobHash]) -> BlobArrival {
         let mut sum = BlobArrival { is_complete: true, ..BlobArrival::default() };
         let mut add = |hash: BlobHash, length: u64| {
@@ -32,7 +31,6 @@ impl BlobRepository {
     }
 
     /// The part of these blobs that a peer has; `None` if it does not answer.
-    #[doc(hidden)]
     pub async fn arrival_at(&self, peer: DeviceId, blobs: &[BlobHash]) -> Option<BlobArrival> {
         let blobs = &blobs[..blobs.len().min(ARRIVAL_BLOBS_MAX)];
         let there: BlobArrival = PROTOCOL.ask(&*self.inner().network, peer, &blobs).await.ok()?;
@@ -41,7 +39,6 @@ impl BlobRepository {
     }
 
     /// The peer that is furthest with these blobs and lacks some, among those to which this device is sending anything.
-    #[doc(hidden)]
     pub async fn furthest_receiver(&self, blobs: &[BlobHash]) -> Option<(DeviceId, BlobArrival)> {
         let peers: BTreeSet<_> = self.transfers().into_iter().filter_map(|transfer| transfer.to).collect();
         let ask = |peer| async move { Some((peer, self.arrival_at(peer, blobs).await?)) };
@@ -50,7 +47,6 @@ impl BlobRepository {
     }
 
     /// Answers the question of a peer, whose first byte has been read.
-    #[doc(hidden)]
     pub async fn serve_arrival(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         PROTOCOL.serve(peer, stream, |blobs: Vec<BlobHash>| async move { Ok(self.arrival(&blobs).await) }).await;
     }
@@ -60,7 +56,6 @@ impl BlobRepository {
 ///
 /// # Errors
 /// The bytes are neither.
-#[doc(hidden)]
 pub async fn fuzz_decode_arrival<R: tokio::io::AsyncRead + Unpin>(stream: &mut R) -> std::io::Result<()> {
     PROTOCOL.request.read_json::<Vec<BlobHash>, _>(stream).await?;
     PROTOCOL.answer.read_json::<BlobArrival, _>(stream).await.map(drop)

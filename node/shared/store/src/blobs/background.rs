@@ -108,13 +108,11 @@ impl BackgroundFetches {
 
 impl BlobRepository {
     /// Names this device, and the function that sends the records of tasks to a device that has their blobs.
-    #[doc(hidden)]
     pub fn set_driver(&self, me: DeviceId, send_records: impl Fn(Vec<TaskId>, DeviceId) + Send + Sync + 'static) {
         self.inner().background.driver.get_or_init(|| (me, Box::new(send_records)));
     }
 
     /// Names all devices that have left the cluster or were revoked. Their copies count no more.
-    #[doc(hidden)]
     pub fn set_departed(&self, departed: BTreeSet<DeviceId>) {
         locked(&self.inner().background.news).departed = departed;
         self.inner().wake.notify_one();

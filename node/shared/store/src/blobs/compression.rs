@@ -103,7 +103,6 @@ fn sampled_percent(path: &Path, offset: u64) -> io::Result<u64> {
 impl BlobRepository {
     /// Estimates the bytes that a local blob and its members take on a slow link; `None` unless they shrink, and
     /// there is a peer to send them to.
-    #[doc(hidden)]
     pub async fn compressed_bytes(&self, hash: BlobHash) -> Option<u64> {
         let compression = &self.inner().compression;
         if self.inner().network.linked().is_empty() {

@@ -51,7 +51,6 @@ impl Drop for CopyGuard<'_> {
 impl BlobRepository {
     /// Registers blobs of which copies are about to be made.
     #[must_use]
-    #[doc(hidden)]
     pub fn copying<'a>(&self, blobs: impl IntoIterator<Item = &'a BlobRef>) -> CopyGuard<'_> {
         let all = &self.inner().copying;
         let bytes = self.sum_bytes(blobs);
@@ -86,7 +85,6 @@ impl BlobRepository {
     }
 
     /// The same for the results of a task. The devices keep them until they have the outcome that names them.
-    #[doc(hidden)]
     pub async fn replicate_results(
         &self,
         task: TaskId,
@@ -108,7 +106,6 @@ impl BlobRepository {
     }
 
     /// As [`Self::replicate`], with only these devices, in this order.
-    #[doc(hidden)]
     pub async fn replicate_among(
         &self,
         blobs: &[BlobRef],
@@ -194,7 +191,6 @@ impl BlobRepository {
     }
 
     /// Copies local blobs to the device whose user waits for them, through dropouts as long as a reader would wait.
-    #[doc(hidden)]
     pub async fn deliver(&self, blobs: &[BlobRef], to: DeviceId) {
         let began = Instant::now();
         loop {

@@ -171,7 +171,6 @@ impl BlobRepository {
     }
 
     /// The bytes that have arrived of a blob that is being fetched, and its length; both are 0 until a peer has it.
-    #[doc(hidden)]
     pub fn arrived(&self, hash: &BlobHash) -> (u64, u64) {
         let Some(servable) = self.running_fetch(hash).and_then(|flight| flight.servable()) else { return (0, 0) };
         ((servable.groups_done() * GROUP_BYTES as u64).min(servable.blob.bytes), servable.blob.bytes)

@@ -35,7 +35,6 @@ pub struct BlobHandover {
 impl BlobRepository {
     /// Sorts devices by the bytes of these local blobs, with their members, that they lack. Equal devices keep their
     /// order; those that do not answer come last.
-    #[doc(hidden)]
     pub async fn nearest_first(&self, blobs: &[BlobRef], devices: Vec<DeviceId>) -> Vec<DeviceId> {
         if devices.len() < 2 || self.sum_bytes(blobs) <= SHORT_BYTES_MAX {
             return devices;
@@ -67,7 +66,6 @@ impl BlobRepository {
     /// that it lacks.
     ///
     /// Call it once the peer has stored the records of these tasks. Until then, it may drop a copy to make room.
-    #[doc(hidden)]
     pub async fn confirm_copies(&self, blobs: &[BlobRef], peer: DeviceId, within: Duration) -> bool {
         let questions: Vec<_> = blobs.iter().map(|blob| (TaskId::default(), blob.hash)).collect();
         let answers = match self.survey(peer, &questions, ANSWER_TIME_MAX).await {
@@ -85,7 +83,6 @@ impl BlobRepository {
 
     /// The blobs that this disk keeps for tasks and that need copies on `devices`; the most urgent first. `unnamed` are
     /// further inputs of open tasks.
-    #[doc(hidden)]
     pub async fn handovers(&self, devices: &[DeviceId], unnamed: Vec<(TaskId, BlobHash)>) -> Vec<BlobHandover> {
         let mut kept = self.wanted_by_task(false);
         kept.extend(unnamed.into_iter().filter_map(|(task, hash)| Some((task, self.here(&hash)?))));

@@ -28,7 +28,6 @@ impl BlobRepository {
     }
 
     /// Called when a record is about to change on disk: keeps its blobs as it needs them now, and fetches missing ones.
-    #[doc(hidden)]
     pub fn refer(&self, task: TaskId, blobs: TaskBlobs) {
         let is_removed = blobs.is_removed();
         if self.inner().store.set_task(task, Some(blobs)) {
@@ -40,40 +39,34 @@ impl BlobRepository {
     }
 
     /// Called when a record is about to be removed.
-    #[doc(hidden)]
     pub fn forget(&self, task: TaskId) {
         self.inner().store.set_task(task, None);
     }
 
     /// Whether the record of a task on this disk has blobs.
     #[must_use]
-    #[doc(hidden)]
     pub fn has_blobs_of(&self, task: TaskId) -> bool {
         self.inner().store.has_blobs_of(task)
     }
 
     /// Protects blobs and their members, present or still to come, until the returned value is dropped.
-    #[doc(hidden)]
     pub fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
         self.inner().store.pin(blobs)
     }
 
     /// Returns the blob if it is here, and protects it and its members like a new upload, until a task names it.
     #[must_use]
-    #[doc(hidden)]
     pub fn expect_task(&self, hash: &BlobHash) -> Option<BlobRef> {
         self.inner().store.expect_task(hash)
     }
 
     /// Moves the file of an input to `to`, if only one command reads it. Otherwise the caller copies it. Blocks.
-    #[doc(hidden)]
     #[must_use]
     pub fn lend(&self, hash: &BlobHash, to: &Path) -> Option<Arc<std::fs::File>> {
         self.inner().store.lend(hash, to)
     }
 
     /// Gives a lent input a file of its own again, which outlasts the node's process. Blocks.
-    #[doc(hidden)]
     pub fn take_back(&self, hash: &BlobHash) {
         // The next reader tries again.
         drop(self.inner().store.take_back(hash));
@@ -107,21 +100,18 @@ impl BlobRepository {
 
     /// The blobs on this disk, the most recently used first, without members that no task names.
     #[must_use]
-    #[doc(hidden)]
     pub fn holdings(&self) -> Vec<BlobHolding> {
         self.inner().store.holdings()
     }
 
     /// The bytes that count towards the limit, by their use.
     #[must_use]
-    #[doc(hidden)]
     pub fn bytes_by_use(&self) -> BTreeMap<BlobUse, u64> {
         self.inner().store.bytes_by_use()
     }
 
     /// The bytes that do not give way, in words: "20.0 MiB (result), 4.0 KiB (new upload)".
     #[must_use]
-    #[doc(hidden)]
     pub fn describe_kept(&self) -> String {
         let kept = self.bytes_by_use().into_iter().rev().filter(|(used_as, _)| !used_as.gives_way());
         kept.map(|(used_as, bytes)| format!("{} ({})", show_size(bytes), used_as.words()))
@@ -131,7 +121,6 @@ impl BlobRepository {
 
     /// The bytes that gave way at the last periodic check.
     #[must_use]
-    #[doc(hidden)]
     pub fn evictable_bytes(&self) -> u64 {
         self.inner().store.evictable_bytes()
     }
@@ -139,47 +128,40 @@ impl BlobRepository {
     /// The blobs of which records want a copy on this disk, without their members, once for each task; with
     /// `only_missing`, those that are not whole.
     #[must_use]
-    #[doc(hidden)]
     pub fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
         self.inner().store.wanted_by_task(only_missing)
     }
 
     /// The results on this disk that wait for their readers, each with the other device that would keep it for them.
     #[must_use]
-    #[doc(hidden)]
     pub fn unfetched_results(&self) -> Vec<(BlobRef, DeviceId)> {
         self.inner().store.unfetched_results()
     }
 
     /// Whether the record of a task wants a copy of a blob on this disk.
     #[must_use]
-    #[doc(hidden)]
     pub fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
         self.inner().store.wants_for(task, hash)
     }
 
     /// The length of a blob on this disk, with those of its members.
     #[must_use]
-    #[doc(hidden)]
     pub fn total_bytes(&self, hash: &BlobHash) -> Option<u64> {
         self.inner().store.total_bytes(hash)
     }
 
     /// Whether a blob is here with all its members.
     #[must_use]
-    #[doc(hidden)]
     pub fn is_whole(&self, hash: &BlobHash) -> bool {
         self.inner().store.is_whole(hash)
     }
 
     /// Removes all blobs that give way.
-    #[doc(hidden)]
     pub async fn prune(&self) -> FreedSpace {
         self.with_store(BlobStore::prune).await
     }
 
     /// A blocking function that evicts blobs until the disk has so many bytes free, or no evictable blob is left.
-    #[doc(hidden)]
     pub fn evictor(&self) -> impl Fn(u64) + Send + Sync + use<> {
         let store = Arc::downgrade(&self.inner().store);
         move |bytes| {
@@ -190,7 +172,6 @@ impl BlobRepository {
     }
 
     /// Removes blobs that give way until the disk has `bytes` free; none if that is not enough. Returns whether it has.
-    #[doc(hidden)]
     pub async fn make_disk_room(&self, bytes: u64) -> bool {
         self.with_store(move |store| store.make_disk_room(bytes)).await
     }
@@ -201,7 +182,6 @@ impl BlobRepository {
     ///
     /// # Errors
     /// There is no room, or the blob is not here.
-    #[doc(hidden)]
     pub async fn reserve_unpacked(&self, root: &Path, hash: BlobHash, bytes: u64) -> Result<(), BlobError> {
         let store = Arc::clone(&self.inner().store);
         store.unpacked_root.get_or_init(|| root.to_owned());
@@ -209,7 +189,6 @@ impl BlobRepository {
     }
 
     /// Stops counting so many of those bytes, which have left the blob's directory.
-    #[doc(hidden)]
     pub fn release_unpacked(&self, hash: &BlobHash, bytes: u64) {
         self.inner().store.release_unpacked(hash, bytes);
     }

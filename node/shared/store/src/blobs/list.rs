@@ -54,7 +54,6 @@ pub fn read_list(source: &mut impl Read) -> io::Result<Option<Vec<BlobRef>>> {
 
 impl BlobRepository {
     /// A directory on the store's disk for temporary files without a name.
-    #[doc(hidden)]
     #[must_use]
     pub fn spool_dir(&self) -> std::path::PathBuf {
         self.inner().store.dir.clone()
@@ -64,7 +63,6 @@ impl BlobRepository {
     ///
     /// # Errors
     /// The blob is not here, or cannot be read.
-    #[doc(hidden)]
     pub async fn members(&self, hash: BlobHash) -> Result<Vec<BlobRef>, BlobError> {
         let path = self.inner().store.file(&hash).ok_or(BlobError::Missing { hash, asked: 0, why: String::new() })?;
         let read = move || Ok(read_list(&mut io::BufReader::new(std::fs::File::open(path)?))?.unwrap_or_default());
@@ -72,7 +70,6 @@ impl BlobRepository {
     }
 
     /// Fetches a blob for a task, and its members if it is a list.
-    #[doc(hidden)]
     pub async fn ensure_with_members(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
         self.fetch_with_members(hash, bytes, None, DROPOUT_MAX).await
     }

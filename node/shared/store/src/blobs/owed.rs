@@ -43,7 +43,6 @@ impl Drop for OwedCopies<'_> {
 
 impl BlobRepository {
     /// Notes that this device sees to the copies of a batch with these inputs; `None` if another submit does.
-    #[doc(hidden)]
     pub fn owe_copies(&self, batch: BatchId, inputs: &[BlobRef]) -> Option<OwedCopies<'_>> {
         let table = &self.inner().owed;
         let mut batches = locked(table);
@@ -53,7 +52,6 @@ impl BlobRepository {
     }
 
     /// Leaves the copies of results to the submit of their batch; `false` if that is answered, or not on this device.
-    #[doc(hidden)]
     pub fn owe_results(&self, batch: BatchId, results: &[BlobRef]) -> bool {
         let mut batches = locked(&self.inner().owed);
         let Some(owed) = batches.get_mut(&batch) else { return false };

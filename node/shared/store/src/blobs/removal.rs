@@ -28,7 +28,6 @@ impl BlobRepository {
     }
 
     /// The same at once. Returns when the blobs of earlier removals are gone, too.
-    #[doc(hidden)]
     pub async fn remove_now(&self, mut tasks: Vec<TaskId>) {
         let removals = &self.inner().removals;
         let _deleting = removals.deleting.lock().await;
@@ -38,7 +37,6 @@ impl BlobRepository {
     }
 
     /// Deletes those of these blobs that are only cached, with their members. Returns the bytes of those that stay.
-    #[doc(hidden)]
     pub async fn drop_cached(&self, blobs: Vec<BlobHash>) -> u64 {
         let hashes = blobs.clone();
         let freed = self.with_store(move |store| store.drop_cached(hashes)).await;
@@ -48,14 +46,12 @@ impl BlobRepository {
 
     /// The bytes that removals have freed since the start.
     #[must_use]
-    #[doc(hidden)]
     pub fn removed_bytes(&self) -> u64 {
         self.inner().removals.freed_bytes.load(Ordering::Relaxed)
     }
 
     /// The free space of the store's disk, if it is known.
     #[must_use]
-    #[doc(hidden)]
     pub fn disk_free_bytes(&self) -> Option<u64> {
         self.inner().store.free_bytes().ok()
     }

@@ -115,7 +115,6 @@ impl BlobRepository {
     }
 
     /// The same for a node, which must name the blobs of its tasks before any can be removed.
-    #[doc(hidden)]
     pub fn open_for_tasks(
         dir: &Path,
         limits: StoreLimits,
@@ -186,7 +185,6 @@ impl BlobRepository {
     }
 
     /// The same. A transient blob need not survive a power cut, and goes with its release.
-    #[doc(hidden)]
     pub async fn put_as(
         &self,
         source: impl AsyncRead + Unpin + Send,
@@ -198,13 +196,11 @@ impl BlobRepository {
     }
 
     /// Stores a result of which a waiting client syncs its own copy.
-    #[doc(hidden)]
     pub async fn put_transient_result(&self, source: impl AsyncRead + Unpin + Send) -> Result<BlobRef, BlobError> {
         self.put_for(source, None, u64::MAX, Some(TransientUse::Result)).await
     }
 
     /// Takes a client's copy of the file at `original` out of the store's directory for drafts, as a transient blob.
-    #[doc(hidden)]
     pub async fn put_draft(&self, name: String, original: PathBuf) -> Result<BlobRef, BlobError> {
         let store = self.0.store.clone();
         self.blocking(move || store.adopt_draft(&name, original)).await
@@ -243,7 +239,6 @@ impl BlobRepository {
 
     /// Stores a finished result without copying it, and changes its mode and date. `None` if it has to be copied.
     /// `is_meant` checks a second name of the file, which no command can reach.
-    #[doc(hidden)]
     pub async fn put_link(
         &self,
         source: PathBuf,
@@ -325,7 +320,6 @@ impl BlobRepository {
     }
 
     /// The same for a task, which tries again later and so waits only for short dropouts.
-    #[doc(hidden)]
     pub async fn ensure_for_task(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
         self.fetch(hash, bytes, None, DROPOUT_MAX).await
     }
@@ -344,7 +338,6 @@ impl BlobRepository {
     }
 
     /// Another device is connected; it may have missing blobs.
-    #[doc(hidden)]
     pub fn peer_up(&self, peer: DeviceId) {
         locked(&self.0.down).remove(&peer);
         self.0.background.peer_up();
@@ -352,14 +345,12 @@ impl BlobRepository {
     }
 
     /// The link to another device is lost.
-    #[doc(hidden)]
     pub fn peer_down(&self, peer: DeviceId) {
         locked(&self.0.down).insert(peer, DisconnectReason::Since(Instant::now()));
         self.0.wake.notify_one();
     }
 
     /// The node of another device has stopped, so no transfer waits for it.
-    #[doc(hidden)]
     pub fn peer_stopped(&self, peer: DeviceId) {
         locked(&self.0.down).entry(peer).and_modify(|down| *down = DisconnectReason::Stopped);
     }
@@ -372,7 +363,6 @@ impl BlobRepository {
 
     /// The room that the blobs take; cheaper than [`Self::stats`].
     #[must_use]
-    #[doc(hidden)]
     pub fn usage(&self) -> StoreUsage {
         self.0.store.usage()
     }
@@ -380,7 +370,6 @@ impl BlobRepository {
     /// Whether blobs that cannot be evicted fill nine tenths of the store, or have left no room for another blob since
     /// the last call.
     #[must_use]
-    #[doc(hidden)]
     pub fn take_shortage(&self) -> bool {
         self.0.store.take_shortage()
     }

@@ -111,7 +111,6 @@ pub struct PinGuard {
 
 impl PinGuard {
     /// Its end counts as no use of the blobs, which the store would write down.
-    #[doc(hidden)]
     #[must_use]
     pub const fn without_use(mut self) -> Self {
         self.is_use = false;

@@ -120,34 +120,29 @@ impl Drop for ListedTransfer {
 impl BlobRepository {
     /// Bytes of blobs that were sent to peers since the start.
     #[must_use]
-    #[doc(hidden)]
     pub fn bytes_out(&self) -> u64 {
         self.inner().traffic.bytes_out.load(Ordering::Relaxed)
     }
 
     /// Bytes of blobs that were received from peers since the start.
     #[must_use]
-    #[doc(hidden)]
     pub fn bytes_in(&self) -> u64 {
         self.inner().counters.bytes_in.load(Ordering::Relaxed)
     }
 
     /// Bytes per second at which this device has lately received blobs; `None` before the first measurement.
     #[must_use]
-    #[doc(hidden)]
     pub fn receive_rate(&self) -> Option<u64> {
         locked(&self.inner().traffic.meter).rate()
     }
 
     /// Waits until that rate is first known, or has suddenly halved. For one caller.
-    #[doc(hidden)]
     pub async fn receive_rate_dropped(&self) {
         self.inner().traffic.rate_dropped.notified().await;
     }
 
     /// The blobs that this device is fetching or sending, the oldest transfer first.
     #[must_use]
-    #[doc(hidden)]
     pub fn transfers(&self) -> Vec<BlobTransfer> {
         locked(&self.inner().traffic.transfers).values().copied().collect()
     }

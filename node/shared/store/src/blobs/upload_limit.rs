@@ -38,7 +38,6 @@ impl UploadLimiter {
 
 impl BlobRepository {
     /// Limits the bytes of blobs that are sent in a second, also for transfers that are under way; `None` for no limit.
-    #[doc(hidden)]
     pub fn limit_uploads(&self, rate: Option<u64>) {
         self.inner().traffic.limiter.rate.store(rate.unwrap_or(0), Ordering::Relaxed);
     }

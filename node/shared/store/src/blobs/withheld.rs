@@ -90,13 +90,11 @@ fn is_needed_by(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
 
 impl BlobRepository {
     /// Names the source of the devices' roles.
-    #[doc(hidden)]
     pub fn set_roles(&self, source: impl Fn() -> Option<GuestTest> + Send + Sync + 'static) {
         self.inner().roles.get_or_init(|| Box::new(source));
     }
 
     /// Replaces the snapshots of one volume. An earlier one stays withheld while it is on this disk.
-    #[doc(hidden)]
     pub fn withhold(&self, owner: &str, lists: Vec<BlobHash>) {
         let mut all = locked(&self.inner().withheld);
         let own = all.entry(owner.to_owned()).or_default();
@@ -105,14 +103,12 @@ impl BlobRepository {
     }
 
     /// Whether a blob is the snapshot of a volume.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_withheld(&self, hash: &BlobHash) -> bool {
         locked(&self.inner().withheld).values().any(|lists| lists.contains(hash))
     }
 
     /// Lets a guest and its tasks read a blob that no record names, with its members, unless they are private.
-    #[doc(hidden)]
     pub fn share_with(&self, device: DeviceId, hash: BlobHash) {
         if self.guest_test().is_some_and(|is_guest| is_guest(device)) {
             self.add_tie(hash, BlobTie::SharedWith { guest: device });
@@ -121,7 +117,6 @@ impl BlobRepository {
 
     /// Lets a guest fetch a blob with its members, because it runs a task that needs them. If the `author` of that task is a
     /// guest, this holds only for the blobs that the author may have.
-    #[doc(hidden)]
     pub fn lend_to(&self, runner: DeviceId, author: Option<DeviceId>, hash: BlobHash) {
         if self.guest_test().is_some_and(|is_guest| is_guest(runner)) {
             self.add_tie(hash, BlobTie::NeededBy { runner, author });
@@ -132,7 +127,6 @@ impl BlobRepository {
     ///
     /// # Errors
     /// A member is too slow to say.
-    #[doc(hidden)]
     pub async fn may_have(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
         let Some(is_guest) = self.guest_test().filter(|is_guest| is_guest(peer)) else { return Ok(true) };
         let ties = self.all_ties(hash, &is_guest).await?;
@@ -140,7 +134,6 @@ impl BlobRepository {
     }
 
     /// Lets a guest fetch a result of its task before the record names that result.
-    #[doc(hidden)]
     pub fn note_made_for(&self, guest: DeviceId, hash: BlobHash) {
         self.add_tie(hash, BlobTie::MadeFor { guest });
     }
@@ -168,7 +161,6 @@ impl BlobRepository {
     ///
     /// # Errors
     /// A member is too slow to say, or the guest is needed and does not answer.
-    #[doc(hidden)]
     pub async fn may_read_for(&self, guest: DeviceId, hash: BlobHash) -> io::Result<bool> {
         let Some(is_guest) = self.guest_test() else { return Ok(true) };
         let ties = self.all_ties(hash, &is_guest).await?;
@@ -187,7 +179,6 @@ impl BlobRepository {
     }
 
     /// Answers the question of a peer, whose first byte has been read.
-    #[doc(hidden)]
     pub async fn serve_readers(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         let answer = |question| async move {
             let mut answer = ReaderAnswer::default();
@@ -277,7 +268,6 @@ impl BlobRepository {
 ///
 /// # Errors
 /// The bytes are neither.
-#[doc(hidden)]
 pub async fn fuzz_decode_readers<R: tokio::io::AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     PROTOCOL.request.read_json::<ReaderQuestion, _>(stream).await?;
     PROTOCOL.answer.read_json::<ReaderAnswer, _>(stream).await.map(drop)

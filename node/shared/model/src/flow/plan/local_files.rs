@@ -180,7 +180,6 @@ impl PlannedTask {
 
 impl FlowPlan {
     /// The local files that the tasks name, in the order of the tasks.
-    #[doc(hidden)]
     pub fn local_files(&self) -> impl Iterator<Item = LocalFileName<'_>> {
         let names = self.tasks.iter().flat_map(|task| LISTS.into_iter().flat_map(|list| task.names(list)));
         names.map(|(_, name)| name).filter(|name| !DataEntry::is_url(&name.text))
@@ -190,7 +189,6 @@ impl FlowPlan {
     ///
     /// # Errors
     /// The table has no entry for a name.
-    #[doc(hidden)]
     pub fn with_files(mut self, table: Option<&DocumentNode>) -> Result<Self, FlowFileError> {
         let entries = table.iter().flat_map(|table| table.fields());
         let table = entries.map(|field| (field.name.as_str(), &field.value)).collect();

@@ -34,7 +34,6 @@ impl InvalidRequest {
     }
 
     /// The inverse of `Display`, for the `detail` of a problem.
-    #[doc(hidden)]
     pub fn parse(detail: &str) -> Option<Self> {
         let (field, rest) = detail.strip_prefix('`')?.split_once('`')?;
         Some(Self::new(field, rest.trim_start_matches(':').strip_prefix(' ')?))

@@ -227,7 +227,6 @@ pub struct RequirementsRequest {
 
 impl RequirementsRequest {
     /// Whether the flags ask for a GPU.
-    #[doc(hidden)]
     pub const fn has_gpu_flag(&self) -> bool {
         self.requires_gpu || self.gpu_maker.is_some()
     }

@@ -87,7 +87,6 @@ pub(crate) fn share_stored_files(ctx: &TaskContext, payload: &CheckedCommand) {
 impl CommandHandler {
     /// Passes the connections of agents to this hub.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_tunnels(mut self, tunnels: TunnelHub) -> Self {
         self.tunnels = tunnels;
         self

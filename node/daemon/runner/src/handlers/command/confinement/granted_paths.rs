@@ -45,7 +45,6 @@ pub(crate) struct CommandPaths {
 impl CommandHandler {
     /// Refuses paths on disks that are not mounted. The notes of the device's disks are in this data directory.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_disk_notes(mut self, data_dir: &Path) -> Self {
         self.disk_notes = Some(data_dir.to_owned());
         self

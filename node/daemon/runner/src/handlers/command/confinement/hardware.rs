@@ -25,7 +25,6 @@ pub(crate) fn variable<'a>(ctx: &'a TaskContext, name: &str) -> Option<&'a str> 
 impl CommandHandler {
     /// Lets commands use this hardware, if their tasks ask for it.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_hardware(mut self, hardware: Arc<HardwareGrants>) -> Self {
         self.hardware = hardware;
         self

@@ -25,7 +25,6 @@ use crate::handlers::removal::remove_path;
 impl CommandHandler {
     /// Keeps the work directories of failed commands in this store.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_kept_dirs(mut self, kept: KeptDirs) -> Self {
         self.kept = kept;
         self

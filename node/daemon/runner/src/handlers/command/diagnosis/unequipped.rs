@@ -72,7 +72,6 @@ fn read_with_scripts(
 impl CommandHandler {
     /// Lets commands go to devices with their programs. Call it after [`with_software`](Self::with_software).
     #[must_use]
-    #[doc(hidden)]
     pub fn with_programs(self, programs: Arc<ProgramSurvey>) -> Self {
         let tier = self.shelter.tier();
         let shown = Vec::from_iter(SYSTEM_DIRS.into_iter().map(Into::into).chain(self.software.present()));

@@ -17,7 +17,6 @@ use crate::handlers::command::diagnosis::missing::NOT_IN_IMAGE;
 impl CommandHandler {
     /// Lets commands use installed software. Call it after [`with_software`](Self::with_software).
     #[must_use]
-    #[doc(hidden)]
     pub fn with_environments(mut self, environments: Arc<EnvironmentStore>) -> Self {
         environments.set_device_programs(self.path.clone(), self.software.present().collect());
         self.environments = Some(environments);

@@ -44,7 +44,6 @@ fn program_key(argv: &[String]) -> u64 {
 impl CommandHandler {
     /// Lets commands use `--with local`.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_views(self, views: Arc<OnceLock<ViewHub>>) -> Self {
         Self { views, ..self }
     }

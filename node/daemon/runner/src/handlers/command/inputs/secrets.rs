@@ -16,7 +16,6 @@ use crate::handlers::command::CommandHandler;
 impl CommandHandler {
     /// Lets commands use the secrets of this device.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_secrets(mut self, vault: Arc<SecretVault>) -> Self {
         self.secrets = Some(vault);
         self

@@ -44,7 +44,6 @@ fn unprovided(name: &str, cause: &str) -> TaskError {
 impl CommandHandler {
     /// Lets commands have volumes.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_volumes(mut self, slot: VolumeSlot) -> Self {
         self.volumes = slot;
         self

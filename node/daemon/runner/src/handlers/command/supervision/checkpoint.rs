@@ -48,7 +48,6 @@ pub(crate) struct CommandCheckpoints {
 impl CommandHandler {
     /// Lets commands have checkpoints.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_checkpoints(mut self, slot: CheckpointSlot) -> Self {
         self.checkpoints = slot;
         self

@@ -111,7 +111,6 @@ impl ReplicaRun<'_> {
 impl CommandHandler {
     /// Lists the replicas of services in this hub.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_replicas(mut self, hub: ReplicaHub) -> Self {
         self.replicas = hub;
         self

@@ -15,7 +15,6 @@ const NO_CLIENT: &str = "no terminal was connected, so the command did not start
 impl CommandHandler {
     /// Lets commands offer their terminals in this hub.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_terminals(mut self, hub: TerminalHub) -> Self {
         self.terminals = hub;
         self

@@ -76,7 +76,6 @@ pub(crate) struct WarmTask<'a> {
 impl CommandHandler {
     /// Lets commands that ask for it share the processes of this pool.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_warm_pool(mut self, pool: Arc<WarmPool>) -> Self {
         self.warm = Some(WarmSettings { pool, own_program: None, subtask_api: None });
         self
@@ -84,7 +83,6 @@ impl CommandHandler {
 
     /// Runs all commands in warm processes, which answer with JSON. A new `version` gets new processes.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_warm_program(mut self, pool: Arc<WarmPool>, idle_time: Duration, version: String) -> Self {
         self.warm = Some(WarmSettings { pool, own_program: Some((idle_time, version)), subtask_api: None });
         self
@@ -92,7 +90,6 @@ impl CommandHandler {
 
     /// Speaks version 2 of the worker protocol with the warm program.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_subtask_api(mut self, api: Weak<dyn SubtaskApi>) -> Self {
         if let Some(settings) = &mut self.warm {
             settings.subtask_api = Some(api);
