@@ -112,15 +112,6 @@ fn so_does_map_on_a_phone() {
 }
 
 #[test]
-#[ignore = "needs root; slow"]
-fn so_does_map_with_the_software_of_the_shell() {
-    let trio = Trio::start_with(&["--allow", "command"], |node| node.prefix = rc_rig::fuse::with_open_device());
-    compare_on(&trio, 12, cases(3, true), |node, case, here| {
-        finish(map_command(node, case, here, &["--with", "local", "--only-device", "cellar"]), b"").err
-    });
-}
-
-#[test]
 fn so_does_map_with_the_current_directory() {
     compare(20, cases(3, true), |node, case, here| finish(map_command(node, case, here, &["--in", "."]), b"").err);
 }
@@ -200,4 +191,17 @@ fn exec_does_what_the_shell_does() {
         let cause = if said.code != 0 || case.has_link() { "n0 failed: " } else { "" };
         format!("{}{cause}", said.err)
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn so_does_map_with_the_software_of_the_shell() {
+        let trio = Trio::start_with(&["--allow", "command"], |node| node.prefix = rc_rig::fuse::with_open_device());
+        compare_on(&trio, 12, cases(3, true), |node, case, here| {
+            finish(map_command(node, case, here, &["--with", "local", "--only-device", "cellar"]), b"").err
+        });
+    }
 }

@@ -124,26 +124,30 @@ fn runs_again(loss: Loss, slots: usize, promised: Duration) {
     assert!(u128::from(most) <= allowed.as_millis(), "{loss:?}: {most} ms, more than {allowed:?}");
 }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_runs_again_soon_after_a_kill() {
-    runs_again(Loss::Kill, AMPLE_SLOTS, KILLED_TIME_MAX);
-}
+mod timed {
+    use super::*;
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_runs_again_soon_after_a_pulled_cable() {
-    runs_again(Loss::Unplug, AMPLE_SLOTS, SILENT_TIME_MAX);
-}
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_runs_again_soon_after_a_kill() {
+        runs_again(Loss::Kill, AMPLE_SLOTS, KILLED_TIME_MAX);
+    }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_runs_again_soon_after_a_suspend() {
-    runs_again(Loss::Freeze, AMPLE_SLOTS, SILENT_TIME_MAX);
-}
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_runs_again_soon_after_a_pulled_cable() {
+        runs_again(Loss::Unplug, AMPLE_SLOTS, SILENT_TIME_MAX);
+    }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_runs_again_soon_among_nearly_full_devices() {
-    runs_again(Loss::Kill, FEW_SLOTS, KILLED_TIME_MAX + MOVE_TIME_MAX);
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_runs_again_soon_after_a_suspend() {
+        runs_again(Loss::Freeze, AMPLE_SLOTS, SILENT_TIME_MAX);
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_runs_again_soon_among_nearly_full_devices() {
+        runs_again(Loss::Kill, FEW_SLOTS, KILLED_TIME_MAX + MOVE_TIME_MAX);
+    }
 }

@@ -75,15 +75,19 @@ fn a_newcomer_types_the_lines_that_need_no_internet() {
     type_readme(&users, &lines);
 }
 
-#[test]
-#[ignore = "downloads software from conda-forge"]
-fn a_newcomer_types_all_lines_with_the_public_sources() {
-    let users = Newcomers::new(3);
-    users.lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
-    let (mut proxy, variable) = open_proxy(&users.lan);
-    users.type_line(0, &format!("export {variable}"), &[]);
+mod public_sources {
+    use super::*;
 
-    type_readme(&users, &typed_lines());
-    users.lan.hosts[0].run("grep -a JFIF job/small/a.jpg >/dev/null");
-    proxy.wait().expect("it was a child");
+    #[test]
+    #[ignore = "downloads software from conda-forge"]
+    fn a_newcomer_types_all_lines_with_the_public_sources() {
+        let users = Newcomers::new(3);
+        users.lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
+        let (mut proxy, variable) = open_proxy(&users.lan);
+        users.type_line(0, &format!("export {variable}"), &[]);
+
+        type_readme(&users, &typed_lines());
+        users.lan.hosts[0].run("grep -a JFIF job/small/a.jpg >/dev/null");
+        proxy.wait().expect("it was a child");
+    }
 }

@@ -48,44 +48,6 @@ fn waits_for(device: &Device, id: &str, words: &str) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, micromamba and uv; slow"]
-fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
-    rc_rig::needs!(PackageManagers);
-    let mut lan = Lan::new(4, Family::Both);
-    let mut channel = channel_at(&lan, 0);
-    // barn has micromamba, and reaches no source.
-    [0, 1].into_iter().for_each(|host| use_channel(&mut lan, host, &channel));
-    lan.hosts[2..].iter().for_each(|host| host.hide("micromamba"));
-    lan.start_cluster(|name| allow(if name == "attic" { "software" } else { "command,software" }));
-
-    channel.control(&["stall large-"]);
-    let id = submit(&lan.devices[3], "hello large", "hello", &["--only-device", "cellar"]);
-    until("it downloads", PATIENCE, || (channel.downloads("large") > 0).then_some(()).ok_or_else(String::new));
-    lan.devices[0].kill();
-    lan.devices[3].kill();
-    channel.control(&[]);
-    lan.devices[0].start();
-    // The installation may be over before it is seen.
-    until("it installs", PATIENCE, || {
-        let shown = lan.devices[2].show(&id)?;
-        let has_begun = shown["cause"].to_string().contains("is installing") || shown["device"] == "cellar";
-        has_begun.then_some(()).ok_or_else(|| format!("{shown:#}"))
-    });
-    lan.devices[2].kill();
-    lan.devices[2].start();
-    assert_eq!(output(&lan.devices[1], &id), ("hello 2.0".to_owned(), "cellar".to_owned()));
-    assert_eq!(channel.downloads("large"), 2, "the download that was killed, and one more");
-
-    channel.stop();
-    lan.devices[0].kill();
-    lan.devices[3].start();
-    let before = lan.hosts[3].traffic().received;
-    let id = submit(&lan.devices[1], "large hello", "hello", &["--only-device", "den"]);
-    assert_eq!(output(&lan.devices[1], &id).0, "hello 2.0");
-    assert!(lan.hosts[3].traffic().received - before > 4 << 20, "the packages came from cellar");
-}
-
-#[test]
 #[ignore = "needs root, the tools of a LAN, micromamba and uv"]
 fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
     rc_rig::needs!(PackageManagers);
@@ -129,4 +91,46 @@ fn after_a_split_one_lock_counts() {
     lan.net.heal();
     lan.all_see_all();
     assert_eq!(versions(&lan), ["hello 1.0"; 2]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, micromamba and uv"]
+    fn a_task_gets_its_software_although_source_installer_and_acceptor_die() {
+        rc_rig::needs!(PackageManagers);
+        let mut lan = Lan::new(4, Family::Both);
+        let mut channel = channel_at(&lan, 0);
+        // barn has micromamba, and reaches no source.
+        [0, 1].into_iter().for_each(|host| use_channel(&mut lan, host, &channel));
+        lan.hosts[2..].iter().for_each(|host| host.hide("micromamba"));
+        lan.start_cluster(|name| allow(if name == "attic" { "software" } else { "command,software" }));
+
+        channel.control(&["stall large-"]);
+        let id = submit(&lan.devices[3], "hello large", "hello", &["--only-device", "cellar"]);
+        until("it downloads", PATIENCE, || (channel.downloads("large") > 0).then_some(()).ok_or_else(String::new));
+        lan.devices[0].kill();
+        lan.devices[3].kill();
+        channel.control(&[]);
+        lan.devices[0].start();
+        // The installation may be over before it is seen.
+        until("it installs", PATIENCE, || {
+            let shown = lan.devices[2].show(&id)?;
+            let has_begun = shown["cause"].to_string().contains("is installing") || shown["device"] == "cellar";
+            has_begun.then_some(()).ok_or_else(|| format!("{shown:#}"))
+        });
+        lan.devices[2].kill();
+        lan.devices[2].start();
+        assert_eq!(output(&lan.devices[1], &id), ("hello 2.0".to_owned(), "cellar".to_owned()));
+        assert_eq!(channel.downloads("large"), 2, "the download that was killed, and one more");
+
+        channel.stop();
+        lan.devices[0].kill();
+        lan.devices[3].start();
+        let before = lan.hosts[3].traffic().received;
+        let id = submit(&lan.devices[1], "large hello", "hello", &["--only-device", "den"]);
+        assert_eq!(output(&lan.devices[1], &id).0, "hello 2.0");
+        assert!(lan.hosts[3].traffic().received - before > 4 << 20, "the packages came from cellar");
+    }
 }

@@ -139,107 +139,6 @@ impl Drop for DatabaseLan {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, redis-server and postgresql; slow"]
-fn without_failover_every_acknowledged_insert_is_in_the_volume() {
-    let mut all = DatabaseLan::start("");
-    all.insert_from(0);
-    all.all_answer(0, "at first");
-
-    all.lan.devices[1].kill();
-    all.volumes_until(0, "they wait", |volume| volume["status"] == "offline");
-    all.lan.start(&[1]);
-    all.all_answer(0, "after a kill");
-
-    // The home goes on for those who reach it, and nobody else does.
-    all.insert_from(1);
-    all.lan.net.split(&[0, 2], &[1]);
-    all.lan.see_each_other(&[0, 2], PATIENCE);
-    all.all_answer(1, "in a split");
-    all.volumes_until(0, "they stay", |volume| volume["device"] == NAMES[1]);
-    all.lan.net.heal();
-    all.lan.all_see_all();
-
-    all.serve("second");
-    all.all_answer(0, "after an update");
-
-    all.lan.hosts[1].say("cat /dev/zero > ballast");
-    all.volumes_until(0, "the full disk shows", |volume| volume["problem"].is_string());
-    all.lan.hosts[1].run("rm ballast");
-    all.all_answer(0, "after a full disk");
-
-    all.lan.hosts[2].say("cat /dev/zero > ballast");
-    assert_ne!(all.lan.hosts[0].say(&format!("rc-node volume move sqlite {}", NAMES[2])).code, 0);
-    all.lan.hosts[0].run(&format!("rc-node peers drain {}", NAMES[1]));
-    all.volumes_until(0, "they move", |volume| volume["device"] != NAMES[1]);
-    all.all_answer(0, "after a drain");
-
-    all.stop_clients();
-    for kind in KINDS {
-        let (acknowledged, kept) = (&all.acknowledged(kind, 0) | &all.acknowledged(kind, 1), all.rows(kind, ""));
-        assert_eq!(&acknowledged - &kept, BTreeSet::new(), "{kind}");
-        note(&format!("{kind}: all {} acknowledged inserts are in the volume", acknowledged.len()));
-    }
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN, redis-server and postgresql; slow"]
-fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none_returns() {
-    let mut all = DatabaseLan::start("--failover 5s");
-    // An earlier snapshot may show a database that has no table yet.
-    let ready_at = jiff::Timestamp::now();
-    all.insert_from(0);
-    all.all_answer(0, "at first");
-    all.volumes_until(0, "they are copied", |volume| {
-        let copied_at = volume["copied_at"].as_str().and_then(|time| time.parse().ok());
-        copied_at > Some(ready_at) && volume["copies"].as_array().is_some_and(|it| it.len() == 2)
-    });
-
-    all.lan.devices[1].kill();
-    all.all_answer(0, "after a kill");
-    all.lan.start(&[1]);
-    all.lan.all_see_all();
-
-    // The host 1 is a laptop that goes to work with the volumes, and both sides write.
-    all.move_to(1);
-    all.insert_from(1);
-    all.all_answer(1, "after a move");
-    all.lan.net.link_down(1);
-    all.volumes_until(0, "the others take over", |volume| volume["device"] != NAMES[1]);
-    all.all_answer(0, "at home");
-    all.all_answer(1, "at work");
-    all.lan.net.link_up(1);
-    all.lan.all_see_all();
-    all.volumes_until(1, "the laptop yields", |volume| volume["device"] != NAMES[1] && volume["status"] == "in_use");
-    all.all_answer(1, "after the return");
-
-    all.stop_clients();
-    let lost = KINDS.map(|kind| {
-        let (acknowledged, kept) = (&all.acknowledged(kind, 0) | &all.acknowledged(kind, 1), all.rows(kind, ""));
-        let (aside, _) = until("all inserts turn up", PATIENCE, || {
-            let aside = all.rows_set_aside(kind, &kept);
-            let missing = &(&acknowledged - &kept) - &aside;
-            if missing.is_empty() { Ok(aside) } else { Err(format!("{kind} lacks {missing:?}")) }
-        });
-        assert!(!aside.is_empty(), "{kind}");
-        note(&format!("{kind}: {} inserts are in the volume, and {} were set aside", kept.len(), aside.len()));
-        (kept, aside)
-    });
-
-    // The laptop gets the volumes again, and continues from those of the others.
-    all.move_to(2);
-    all.volumes_until(0, "they are copied", |volume| volume["copies"].as_array().is_some_and(|it| it.len() == 2));
-    all.lan.hosts[0].run("rc-node policy pause");
-    all.lan.devices[2].kill();
-    all.volumes_until(0, "the laptop takes over", |volume| {
-        volume["device"] == NAMES[1] && volume["status"] == "in_use"
-    });
-    for (kind, (kept, aside)) in KINDS.into_iter().zip(lost) {
-        let now = all.rows(kind, "");
-        assert!(now.is_superset(&kept) && now.is_disjoint(&aside), "{kind}");
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_command_can_clear_the_disk_that_its_volume_has_filled() {
     let mut lan = Lan::new(1, Family::Both);
@@ -318,5 +217,112 @@ fn a_volume_follows_the_program_of_its_command() {
             rc-node attach $(rc-node schedule run {program})"
         ));
         assert_eq!(printed, expected);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
+    fn without_failover_every_acknowledged_insert_is_in_the_volume() {
+        let mut all = DatabaseLan::start("");
+        all.insert_from(0);
+        all.all_answer(0, "at first");
+
+        all.lan.devices[1].kill();
+        all.volumes_until(0, "they wait", |volume| volume["status"] == "offline");
+        all.lan.start(&[1]);
+        all.all_answer(0, "after a kill");
+
+        // The home goes on for those who reach it, and nobody else does.
+        all.insert_from(1);
+        all.lan.net.split(&[0, 2], &[1]);
+        all.lan.see_each_other(&[0, 2], PATIENCE);
+        all.all_answer(1, "in a split");
+        all.volumes_until(0, "they stay", |volume| volume["device"] == NAMES[1]);
+        all.lan.net.heal();
+        all.lan.all_see_all();
+
+        all.serve("second");
+        all.all_answer(0, "after an update");
+
+        all.lan.hosts[1].say("cat /dev/zero > ballast");
+        all.volumes_until(0, "the full disk shows", |volume| volume["problem"].is_string());
+        all.lan.hosts[1].run("rm ballast");
+        all.all_answer(0, "after a full disk");
+
+        all.lan.hosts[2].say("cat /dev/zero > ballast");
+        assert_ne!(all.lan.hosts[0].say(&format!("rc-node volume move sqlite {}", NAMES[2])).code, 0);
+        all.lan.hosts[0].run(&format!("rc-node peers drain {}", NAMES[1]));
+        all.volumes_until(0, "they move", |volume| volume["device"] != NAMES[1]);
+        all.all_answer(0, "after a drain");
+
+        all.stop_clients();
+        for kind in KINDS {
+            let (acknowledged, kept) = (&all.acknowledged(kind, 0) | &all.acknowledged(kind, 1), all.rows(kind, ""));
+            assert_eq!(&acknowledged - &kept, BTreeSet::new(), "{kind}");
+            note(&format!("{kind}: all {} acknowledged inserts are in the volume", acknowledged.len()));
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, redis-server and postgresql"]
+    fn with_failover_every_acknowledged_insert_is_in_the_volume_or_reported_and_none_returns() {
+        let mut all = DatabaseLan::start("--failover 5s");
+        // An earlier snapshot may show a database that has no table yet.
+        let ready_at = jiff::Timestamp::now();
+        all.insert_from(0);
+        all.all_answer(0, "at first");
+        all.volumes_until(0, "they are copied", |volume| {
+            let copied_at = volume["copied_at"].as_str().and_then(|time| time.parse().ok());
+            copied_at > Some(ready_at) && volume["copies"].as_array().is_some_and(|it| it.len() == 2)
+        });
+
+        all.lan.devices[1].kill();
+        all.all_answer(0, "after a kill");
+        all.lan.start(&[1]);
+        all.lan.all_see_all();
+
+        // The host 1 is a laptop that goes to work with the volumes, and both sides write.
+        all.move_to(1);
+        all.insert_from(1);
+        all.all_answer(1, "after a move");
+        all.lan.net.link_down(1);
+        all.volumes_until(0, "the others take over", |volume| volume["device"] != NAMES[1]);
+        all.all_answer(0, "at home");
+        all.all_answer(1, "at work");
+        all.lan.net.link_up(1);
+        all.lan.all_see_all();
+        all.volumes_until(1, "the laptop yields", |volume| {
+            volume["device"] != NAMES[1] && volume["status"] == "in_use"
+        });
+        all.all_answer(1, "after the return");
+
+        all.stop_clients();
+        let lost = KINDS.map(|kind| {
+            let (acknowledged, kept) = (&all.acknowledged(kind, 0) | &all.acknowledged(kind, 1), all.rows(kind, ""));
+            let (aside, _) = until("all inserts turn up", PATIENCE, || {
+                let aside = all.rows_set_aside(kind, &kept);
+                let missing = &(&acknowledged - &kept) - &aside;
+                if missing.is_empty() { Ok(aside) } else { Err(format!("{kind} lacks {missing:?}")) }
+            });
+            assert!(!aside.is_empty(), "{kind}");
+            note(&format!("{kind}: {} inserts are in the volume, and {} were set aside", kept.len(), aside.len()));
+            (kept, aside)
+        });
+
+        // The laptop gets the volumes again, and continues from those of the others.
+        all.move_to(2);
+        all.volumes_until(0, "they are copied", |volume| volume["copies"].as_array().is_some_and(|it| it.len() == 2));
+        all.lan.hosts[0].run("rc-node policy pause");
+        all.lan.devices[2].kill();
+        all.volumes_until(0, "the laptop takes over", |volume| {
+            volume["device"] == NAMES[1] && volume["status"] == "in_use"
+        });
+        for (kind, (kept, aside)) in KINDS.into_iter().zip(lost) {
+            let now = all.rows(kind, "");
+            assert!(now.is_superset(&kept) && now.is_disjoint(&aside), "{kind}");
+        }
     }
 }

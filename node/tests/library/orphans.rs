@@ -10,39 +10,10 @@ use rc_node_sandbox::{PlainLauncher, ProcessLauncher, ProcessLimits, ProgramSpec
 
 const ROLE: &str = "RC_NODE_TEST_ROLE";
 
-/// Not a test: the process that the test below kills. It starts a program from a runtime thread that ends right away,
-/// prints the program's process id, and waits.
-#[test]
-#[ignore = "run by the test below as a separate process"]
-fn a_process_with_a_child() {
-    if std::env::var_os(ROLE).is_none() {
-        return;
-    }
-    let launcher = PlainLauncher::new().unwrap();
-    let program = ProgramSpec {
-        program: "/bin/sleep".into(),
-        args: vec!["1000".into()],
-        env: Vec::new(),
-        cwd: "/".into(),
-        stdin: false,
-        limits: ProcessLimits::default(),
-    };
-    let started = std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let process = runtime.block_on(launcher.launch(program)).unwrap();
-        (launcher, process, runtime)
-    });
-    let (_launcher, process, _runtime) = started.join().unwrap();
-    println!("\nchild {}", process.id());
-    loop {
-        std::thread::park();
-    }
-}
-
 #[test]
 fn a_killed_node_takes_its_processes_along_but_a_thread_that_ends_does_not() {
     let mut node = Command::new(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "orphans::a_process_with_a_child", "--nocapture"])
+        .args(["--ignored", "--exact", "orphans::child_process::a_process_with_a_child", "--nocapture"])
         .env(ROLE, "node")
         .stdout(Stdio::piped())
         .spawn()
@@ -59,5 +30,38 @@ fn a_killed_node_takes_its_processes_along_but_a_thread_that_ends_does_not() {
     while alive() {
         assert!(begin.elapsed().as_secs() < 60, "process {pid} outlived its node");
         std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+mod child_process {
+    use super::*;
+
+    /// Not a test: the process that the test above kills. It starts a program from a runtime thread that ends right away,
+    /// prints the program's process id, and waits.
+    #[test]
+    #[ignore = "run by the test below as a separate process"]
+    fn a_process_with_a_child() {
+        if std::env::var_os(ROLE).is_none() {
+            return;
+        }
+        let launcher = PlainLauncher::new().unwrap();
+        let program = ProgramSpec {
+            program: "/bin/sleep".into(),
+            args: vec!["1000".into()],
+            env: Vec::new(),
+            cwd: "/".into(),
+            stdin: false,
+            limits: ProcessLimits::default(),
+        };
+        let started = std::thread::spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let process = runtime.block_on(launcher.launch(program)).unwrap();
+            (launcher, process, runtime)
+        });
+        let (_launcher, process, _runtime) = started.join().unwrap();
+        println!("\nchild {}", process.id());
+        loop {
+            std::thread::park();
+        }
     }
 }

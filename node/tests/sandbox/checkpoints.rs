@@ -120,29 +120,6 @@ async fn logs_and_locks_that_stay_open_are_copied() {
     at_each_level(line, AttemptEnding::CrashAfter(2), "head -qn 1 state/results state/train.log", "a\nb\n").await;
 }
 
-/// On a busy machine, each copy takes seconds, and the pause before the next one is twenty times as long.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python, sandbox level 2 and an idle machine"]
-async fn a_busy_database_is_copied_whole() {
-    rc_rig::needs!(Python);
-    let with_journal = async |journal: &str| {
-        let open = "import sqlite3, time\ndb = sqlite3.connect(\"state/db\")\n";
-        // Old rows go, because the pause between two copies grows with the database.
-        let write = format!(
-            "{open}db.execute(\"pragma journal_mode={journal}\"); db.execute(\"pragma cache_size=1\")\n\
-             db.execute(\"create table t (n, pad)\")\nwhile True:\n for n in (1, -1):\n  \
-             db.execute(\"insert into t values (?, zeroblob(20000))\", (n,)); time.sleep(0.05)\n \
-             db.execute(\"delete from t where rowid <= last_insert_rowid() - 20\"); db.commit()"
-        );
-        let check = format!(
-            "{open}db.execute(\"create table if not exists t (n, pad)\")\n\
-             print(*db.execute(\"pragma integrity_check\"), *db.execute(\"select total(n) from t\"))"
-        );
-        at_each_level(&python(&write), AttemptEnding::CrashAfter(4), &python(&check), "('ok',) (0.0,)\n").await;
-    };
-    tokio::join!(with_journal("wal"), with_journal("delete"));
-}
-
 /// Changes to mapped memory leave the file's date as it is, and the file is large enough for its hash to be remembered.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Python and sandbox level 2"]
@@ -152,4 +129,31 @@ async fn a_mapped_file_is_copied_in_its_pauses() {
                  memory = mmap.mmap(file, 0)\nwhile True:\n memory[0] += 1; memory[1] += 1; time.sleep(3)";
     let check = "first, second = open(\"state/m\", \"rb\").read(2); print(first == second, first > 1)";
     at_each_level(&python(write), AttemptEnding::CrashAfter(2), &python(check), "True True\n").await;
+}
+
+mod timed {
+    use super::*;
+
+    /// On a busy machine, each copy takes seconds, and the pause before the next one is twenty times as long.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs Python, sandbox level 2 and an idle machine"]
+    async fn a_busy_database_is_copied_whole() {
+        rc_rig::needs!(Python);
+        let with_journal = async |journal: &str| {
+            let open = "import sqlite3, time\ndb = sqlite3.connect(\"state/db\")\n";
+            // Old rows go, because the pause between two copies grows with the database.
+            let write = format!(
+                "{open}db.execute(\"pragma journal_mode={journal}\"); db.execute(\"pragma cache_size=1\")\n\
+             db.execute(\"create table t (n, pad)\")\nwhile True:\n for n in (1, -1):\n  \
+             db.execute(\"insert into t values (?, zeroblob(20000))\", (n,)); time.sleep(0.05)\n \
+             db.execute(\"delete from t where rowid <= last_insert_rowid() - 20\"); db.commit()"
+            );
+            let check = format!(
+                "{open}db.execute(\"create table if not exists t (n, pad)\")\n\
+             print(*db.execute(\"pragma integrity_check\"), *db.execute(\"select total(n) from t\"))"
+            );
+            at_each_level(&python(&write), AttemptEnding::CrashAfter(4), &python(&check), "('ok',) (0.0,)\n").await;
+        };
+        tokio::join!(with_journal("wal"), with_journal("delete"));
+    }
 }

@@ -22,26 +22,6 @@ fn left(cell: &SandboxRig) -> Vec<String> {
 }
 
 #[tokio::test]
-#[ignore = "needs control groups, Python, sandbox level 2 and an idle machine"]
-async fn processor_time_is_that_of_all_processes_together() {
-    for cell in cells().await {
-        rc_rig::needs!(ControlGroups(cell.shelter.limits_cpu()));
-        let sandbox = SandboxOptions { cpu_percent: Some(20.0), ..SandboxOptions::default() };
-        let limits = TaskLimits { sandbox, timeout: Duration::from_secs(60), ..quick() };
-        // Three busy loops.
-        let script = "for n in 1 2 3; do (while :; do :; done) & done; sleep 1.5; kill $(jobs -p); exit 0";
-        let begin = Instant::now();
-        let (ctx, done) = cell.run_with(limits, json!({ "command": script, "shell": true })).await;
-        done.expect("it ends by itself");
-        let (took, used) = (begin.elapsed(), ctx.usage().cpu_micros.expect("it was measured"));
-        // Allows twice the limit, because the kernel counts whole periods.
-        let most = took.as_micros() as u64 * 2 / 5;
-        assert!((10_000..most).contains(&used), "{}: {used} us in {took:?} at 20 %", cell.tier.text());
-        assert_eq!(left(&cell), Vec::<String>::new());
-    }
-}
-
-#[tokio::test]
 #[ignore = "needs Python and sandbox level 2"]
 async fn memory_beyond_the_limit_ends_the_task_and_says_so() {
     for cell in cells().await {
@@ -58,5 +38,29 @@ async fn memory_beyond_the_limit_ends_the_task_and_says_so() {
         assert!(error.message.contains("memory"), "{}", error.message);
         assert!(!ctx.captured().0.text().contains("got it"));
         assert_eq!(left(&cell), Vec::<String>::new());
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs control groups, Python, sandbox level 2 and an idle machine"]
+    async fn processor_time_is_that_of_all_processes_together() {
+        for cell in cells().await {
+            rc_rig::needs!(ControlGroups(cell.shelter.limits_cpu()));
+            let sandbox = SandboxOptions { cpu_percent: Some(20.0), ..SandboxOptions::default() };
+            let limits = TaskLimits { sandbox, timeout: Duration::from_secs(60), ..quick() };
+            // Three busy loops.
+            let script = "for n in 1 2 3; do (while :; do :; done) & done; sleep 1.5; kill $(jobs -p); exit 0";
+            let begin = Instant::now();
+            let (ctx, done) = cell.run_with(limits, json!({ "command": script, "shell": true })).await;
+            done.expect("it ends by itself");
+            let (took, used) = (begin.elapsed(), ctx.usage().cpu_micros.expect("it was measured"));
+            // Allows twice the limit, because the kernel counts whole periods.
+            let most = took.as_micros() as u64 * 2 / 5;
+            assert!((10_000..most).contains(&used), "{}: {used} us in {took:?} at 20 %", cell.tier.text());
+            assert_eq!(left(&cell), Vec::<String>::new());
+        }
     }
 }

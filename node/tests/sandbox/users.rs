@@ -26,10 +26,10 @@ fn all_of_it_holds_for_an_ordinary_user_too() {
     let own = dir.path().join("tmp");
     std::fs::create_dir(&own).unwrap();
     open(&own, 0o777);
-    // These need root or control groups.
-    let skipped = ["users::", "groups::processor_time", "reuse::changes_of_the_device", "room::a_full_disk"];
+    // These need root.
+    let skipped = ["users::", "reuse::changes_of_the_device", "room::a_full_disk"];
     // These need the Internet or an idle machine.
-    let skipped = skipped.iter().chain(&["public_sources::", "an_idle_process_ends_when_it_computes"]);
+    let skipped = skipped.iter().chain(&["public_sources::", "timed::"]);
     let mut run = Command::new(tests);
     run.arg("--include-ignored")
         .args(skipped.map(|name| format!("--skip={name}")))

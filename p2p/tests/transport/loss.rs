@@ -22,7 +22,7 @@ impl Victim {
     fn start(key: &rc_p2p::Keypair, address: &Multiaddr, peer: &Multiaddr) -> Self {
         let hex: String = identity::encode(key).unwrap().iter().map(|byte| format!("{byte:02x}")).collect();
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "loss::member_process", "--ignored", "--nocapture"])
+            .args(["--exact", "loss::child_process::member_process", "--ignored", "--nocapture"])
             .env("RC_P2P_TEST_KEY", hex)
             .env("RC_P2P_TEST_ADDRESS", address.to_string())
             .env("RC_P2P_TEST_PEER", peer.to_string())
@@ -45,27 +45,6 @@ impl Drop for Victim {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "run by the tests below as a separate process"]
-async fn member_process() {
-    let Ok(hex) = std::env::var("RC_P2P_TEST_KEY") else {
-        return;
-    };
-    let bytes: Vec<u8> =
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
-    let mut config = config(secret(1));
-    config.keypair = identity::decode(&bytes).unwrap();
-    config.listen = vec![std::env::var("RC_P2P_TEST_ADDRESS").unwrap().parse().unwrap()];
-    config.peers = vec![std::env::var("RC_P2P_TEST_PEER").unwrap().parse().unwrap()];
-    let (client, mut events) = rc_p2p::start(config).await.unwrap();
-    while let Some(event) = events.next().await {
-        if let NetworkEvent::Frame { from, bytes } = event {
-            // Echoes the frame; a full queue or a lost link is up to the other side.
-            let _ = client.send(from, bytes);
-        }
-    }
-}
-
 /// An address where nothing listens. On Linux it is on a loopback address of this process alone, so that no other
 /// process is given the port while the test needs it free.
 fn free_address() -> Multiaddr {
@@ -73,49 +52,6 @@ fn free_address() -> Multiaddr {
     let host = if cfg!(target_os = "linux") { Ipv4Addr::new(127, 1 + high, middle, low) } else { Ipv4Addr::LOCALHOST };
     let port = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap().port();
     format!("/ip4/{host}/tcp/{port}").parse().unwrap()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an idle machine"]
-async fn a_killed_member_is_down_then_refused_then_up_again() {
-    if rc_rig::own_process::ran() {
-        return;
-    }
-    let mut a = node(&[]).await;
-    let key = identity::generate();
-    let (id, address) = (key.public().to_peer_id(), free_address());
-    let mut victim = Victim::start(&key, &address, &a.address);
-    for round in 0..3 {
-        // Its addresses arrive with its Identify message, shortly before or after the link is up.
-        let (mut up, mut introduced) = (false, round > 0);
-        until(&mut a.events, |event| {
-            up |= matches!(event, NetworkEvent::Up { peer, .. } if peer == id);
-            introduced |= matches!(event, NetworkEvent::Addresses { peer, .. } if peer == id);
-            (up && introduced).then_some(())
-        })
-        .await;
-        a.client.send(id, vec![round]).unwrap();
-        assert_eq!(a.frame().await, (id, vec![round]));
-        let mut short = Command::new(std::env::current_exe().unwrap());
-        short.arg("--list");
-        let pace = Pace::watch(short);
-        victim.kill();
-        let killed = Instant::now();
-        a.down(id).await;
-        let down = Instant::now();
-        let verdict = until(&mut a.events, |event| match event {
-            NetworkEvent::Refused { peer } if peer == id => Some(true),
-            NetworkEvent::Unreachable { peer } if peer == id => Some(false),
-            _ => None,
-        });
-        assert!(verdict.await, "a refused connection is proof of death");
-        let (to_down, to_refused) = (down - killed, down.elapsed());
-        let allowed = pace.allows(REFUSED_TIME_MAX);
-        eprintln!("killed to down {to_down:?}, down to refused {to_refused:?}, at most {allowed:?}");
-        assert!(to_refused < allowed, "{to_refused:?}, more than {allowed:?}");
-        victim = Victim::start(&key, &address, &a.address);
-    }
-    a.up_with(id).await;
 }
 
 #[cfg(unix)]
@@ -222,4 +158,76 @@ async fn another_cluster_at_the_former_address_of_a_member_does_not_hide_the_mem
 
     seeker.client.dial(neighbour.address.clone()).unwrap();
     seeker.up_with(moved.id()).await;
+}
+
+mod child_process {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "run by the tests above as a separate process"]
+    async fn member_process() {
+        let Ok(hex) = std::env::var("RC_P2P_TEST_KEY") else {
+            return;
+        };
+        let bytes: Vec<u8> =
+            (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
+        let mut config = config(secret(1));
+        config.keypair = identity::decode(&bytes).unwrap();
+        config.listen = vec![std::env::var("RC_P2P_TEST_ADDRESS").unwrap().parse().unwrap()];
+        config.peers = vec![std::env::var("RC_P2P_TEST_PEER").unwrap().parse().unwrap()];
+        let (client, mut events) = rc_p2p::start(config).await.unwrap();
+        while let Some(event) = events.next().await {
+            if let NetworkEvent::Frame { from, bytes } = event {
+                // Echoes the frame; a full queue or a lost link is up to the other side.
+                let _ = client.send(from, bytes);
+            }
+        }
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs an idle machine"]
+    async fn a_killed_member_is_down_then_refused_then_up_again() {
+        if rc_rig::own_process::ran() {
+            return;
+        }
+        let mut a = node(&[]).await;
+        let key = identity::generate();
+        let (id, address) = (key.public().to_peer_id(), free_address());
+        let mut victim = Victim::start(&key, &address, &a.address);
+        for round in 0..3 {
+            // Its addresses arrive with its Identify message, shortly before or after the link is up.
+            let (mut up, mut introduced) = (false, round > 0);
+            until(&mut a.events, |event| {
+                up |= matches!(event, NetworkEvent::Up { peer, .. } if peer == id);
+                introduced |= matches!(event, NetworkEvent::Addresses { peer, .. } if peer == id);
+                (up && introduced).then_some(())
+            })
+            .await;
+            a.client.send(id, vec![round]).unwrap();
+            assert_eq!(a.frame().await, (id, vec![round]));
+            let mut short = Command::new(std::env::current_exe().unwrap());
+            short.arg("--list");
+            let pace = Pace::watch(short);
+            victim.kill();
+            let killed = Instant::now();
+            a.down(id).await;
+            let down = Instant::now();
+            let verdict = until(&mut a.events, |event| match event {
+                NetworkEvent::Refused { peer } if peer == id => Some(true),
+                NetworkEvent::Unreachable { peer } if peer == id => Some(false),
+                _ => None,
+            });
+            assert!(verdict.await, "a refused connection is proof of death");
+            let (to_down, to_refused) = (down - killed, down.elapsed());
+            let allowed = pace.allows(REFUSED_TIME_MAX);
+            eprintln!("killed to down {to_down:?}, down to refused {to_refused:?}, at most {allowed:?}");
+            assert!(to_refused < allowed, "{to_refused:?}, more than {allowed:?}");
+            victim = Victim::start(&key, &address, &a.address);
+        }
+        a.up_with(id).await;
+    }
 }

@@ -96,22 +96,6 @@ fn exec() {
 }
 
 #[test]
-#[ignore = "needs root; slow"]
-fn the_clients_with_the_software_of_the_shell() {
-    for line in [
-        "rc-node exec --with local FLAGS --out '**' -- sh -e job.sh",
-        "rc-node exec --with local --here -- sh -e job.sh",
-        "rc-node map --with local FLAGS 'sh -e job.sh {}' $PWD/inbox/go",
-        "rc-node batch submit --with local --array 1 FLAGS --out '**' --wait -- sh -e job.sh",
-        "rc-node flow run --with local flow.json --wait; rc-node batch files last",
-    ] {
-        // The user's home has files that the script would overwrite.
-        let line = format!("export HOME=$(mktemp -d); trap 'rm -r $HOME' EXIT; {}", line.replace("FLAGS", FLAGS));
-        compare_after(rc_rig::fuse::with_open_device(), |place| drop(place.ok(&line)));
-    }
-}
-
-#[test]
 fn exec_with_absolute_paths() {
     compare_line("rc-node exec --in $PWD:. --data $PWD/album --out '**' -- sh -e job.sh");
 }
@@ -192,4 +176,24 @@ fn mcp() {
         assert!(!has_failed, "{said}");
         place.ok("rc-node result last --out ..");
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn the_clients_with_the_software_of_the_shell() {
+        for line in [
+            "rc-node exec --with local FLAGS --out '**' -- sh -e job.sh",
+            "rc-node exec --with local --here -- sh -e job.sh",
+            "rc-node map --with local FLAGS 'sh -e job.sh {}' $PWD/inbox/go",
+            "rc-node batch submit --with local --array 1 FLAGS --out '**' --wait -- sh -e job.sh",
+            "rc-node flow run --with local flow.json --wait; rc-node batch files last",
+        ] {
+            // The user's home has files that the script would overwrite.
+            let line = format!("export HOME=$(mktemp -d); trap 'rm -r $HOME' EXIT; {}", line.replace("FLAGS", FLAGS));
+            compare_after(rc_rig::fuse::with_open_device(), |place| drop(place.ok(&line)));
+        }
+    }
 }

@@ -211,56 +211,61 @@ fn blocks_are_those_of_gnu_parallel() {
     );
 }
 
-#[test]
-#[ignore = "needs GNU parallel; slow"]
-fn groups_are_those_of_gnu_parallel() {
-    require_parallel();
-    let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
-    let map = |args: &[&str]| trio.nodes[0].command(&[&["map", "--delete", "--keep-order", "-j1"], args].concat());
-    let all = [&FILES[..], &["it's $x;.y", "d/e/z.tar"]].concat();
-    let words = proptest::collection::vec(select(&WORDS[..]), 0..4);
-    let cases = (0..=4_usize, 1..=all.len(), words, select(&STEPS[..]));
-    let ran = runner(30).run(&cases, |(size, count, mut words, step)| {
-        // `map` refuses a position that no group has.
-        words.retain(|word| {
-            word.chars().filter_map(|c| c.to_digit(10)).all(|position| position as usize <= size.max(1))
-        });
-        let line = format!("{} && printf '[%s]' {}", if size == 0 { "true" } else { step }, words.join(" "));
-        let args = ["-N", &size.to_string(), &line];
-        let (expected, expected_tree) = run(parallel(&args), &all[..count], home.path());
-        let (said, tree) = run(map(&args), &all[..count], home.path());
-        prop_assert_eq!((said.code, &said.out), (expected.code, &expected.out), "{:?}: {}", args, said.err);
-        prop_assert!(
-            expected_tree.differences(&tree).is_empty(),
-            "{:?}: {}\n{:#?}\n{:#?}",
-            args,
-            said.err,
-            expected_tree,
-            tree
-        );
-        Ok(())
-    });
-    ran.unwrap_or_else(|error| panic!("{error}"));
-    for (line, printed, told) in REPAIRED {
-        let (said, _) = run(map(&["-N2", line]), &FILES[..2], home.path());
-        assert!(said.out == printed && said.err.contains(told), "{line}: {said:?}");
-    }
-}
+mod slow {
+    use super::*;
 
-#[test]
-#[ignore = "needs GNU parallel; slow"]
-fn map_does_what_gnu_parallel_does_or_says_so() {
-    require_parallel();
-    let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
-    let run = |command| run(command, &FILES, home.path());
-    for (line, told) in SAME.map(|line| (line, None)).into_iter().chain(TOLD.map(|(line, told)| (line, Some(told)))) {
-        let (expected, expected_tree) = run(parallel(&[line]));
-        let (said, tree) = run(trio.nodes[0].command(&["map", "--delete", "--keep-order", "-j1", line]));
-        let differences = expected_tree.differences(&tree);
-        let is_same = (said.code, &said.out) == (expected.code, &expected.out) && differences.is_empty();
-        assert!(
-            told.map_or(is_same, |told| said.err.contains(told)),
-            "{line}: {differences:?}\n{said:?}\n{expected:?}"
-        );
+    #[test]
+    #[ignore = "needs GNU parallel"]
+    fn groups_are_those_of_gnu_parallel() {
+        require_parallel();
+        let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
+        let map = |args: &[&str]| trio.nodes[0].command(&[&["map", "--delete", "--keep-order", "-j1"], args].concat());
+        let all = [&FILES[..], &["it's $x;.y", "d/e/z.tar"]].concat();
+        let words = proptest::collection::vec(select(&WORDS[..]), 0..4);
+        let cases = (0..=4_usize, 1..=all.len(), words, select(&STEPS[..]));
+        let ran = runner(30).run(&cases, |(size, count, mut words, step)| {
+            // `map` refuses a position that no group has.
+            words.retain(|word| {
+                word.chars().filter_map(|c| c.to_digit(10)).all(|position| position as usize <= size.max(1))
+            });
+            let line = format!("{} && printf '[%s]' {}", if size == 0 { "true" } else { step }, words.join(" "));
+            let args = ["-N", &size.to_string(), &line];
+            let (expected, expected_tree) = run(parallel(&args), &all[..count], home.path());
+            let (said, tree) = run(map(&args), &all[..count], home.path());
+            prop_assert_eq!((said.code, &said.out), (expected.code, &expected.out), "{:?}: {}", args, said.err);
+            prop_assert!(
+                expected_tree.differences(&tree).is_empty(),
+                "{:?}: {}\n{:#?}\n{:#?}",
+                args,
+                said.err,
+                expected_tree,
+                tree
+            );
+            Ok(())
+        });
+        ran.unwrap_or_else(|error| panic!("{error}"));
+        for (line, printed, told) in REPAIRED {
+            let (said, _) = run(map(&["-N2", line]), &FILES[..2], home.path());
+            assert!(said.out == printed && said.err.contains(told), "{line}: {said:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs GNU parallel"]
+    fn map_does_what_gnu_parallel_does_or_says_so() {
+        require_parallel();
+        let (trio, home) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
+        let run = |command| run(command, &FILES, home.path());
+        for (line, told) in SAME.map(|line| (line, None)).into_iter().chain(TOLD.map(|(line, told)| (line, Some(told))))
+        {
+            let (expected, expected_tree) = run(parallel(&[line]));
+            let (said, tree) = run(trio.nodes[0].command(&["map", "--delete", "--keep-order", "-j1", line]));
+            let differences = expected_tree.differences(&tree);
+            let is_same = (said.code, &said.out) == (expected.code, &expected.out) && differences.is_empty();
+            assert!(
+                told.map_or(is_same, |told| said.err.contains(told)),
+                "{line}: {differences:?}\n{said:?}\n{expected:?}"
+            );
+        }
     }
 }

@@ -319,13 +319,18 @@ fn a_hidden_program_of_the_shell_is_named() {
     check(&[HIDDEN_PROGRAM], &CLIENTS);
 }
 
-#[test]
-#[ignore = "needs Python and sandbox level 1; slow"]
-fn python_ends_each_case_as_exec_does() {
-    rc_rig::needs!(Python);
-    let logs = [NEW_LOG, EMPTY_LOG, EXISTING_LOG, IGNORED_LOG, GROWING_LOG];
-    let edits = [EDITED_RESULT, MISSED_EDIT, CONFLICTING_EDIT, REMOVAL, REMOVAL_OF_EDITED_FILE, ANOTHER_FOLDER, CACHES];
-    check(&logs, &[PYTHON]);
-    check(&edits, &[PYTHON]);
-    check(&[EDIT_AFTER_CONFLICT, UNSENT_FILE, NAMED_PROGRAM, HIDDEN_PROGRAM], &[PYTHON]);
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Python and sandbox level 1"]
+    fn python_ends_each_case_as_exec_does() {
+        rc_rig::needs!(Python);
+        let logs = [NEW_LOG, EMPTY_LOG, EXISTING_LOG, IGNORED_LOG, GROWING_LOG];
+        let edits =
+            [EDITED_RESULT, MISSED_EDIT, CONFLICTING_EDIT, REMOVAL, REMOVAL_OF_EDITED_FILE, ANOTHER_FOLDER, CACHES];
+        check(&logs, &[PYTHON]);
+        check(&edits, &[PYTHON]);
+        check(&[EDIT_AFTER_CONFLICT, UNSENT_FILE, NAMED_PROGRAM, HIDDEN_PROGRAM], &[PYTHON]);
+    }
 }

@@ -178,12 +178,6 @@ fn programs_give_the_same_output_as_outside() {
 }
 
 #[test]
-#[ignore = "needs Python, the programs that it runs and sandbox level 2; slow"]
-fn servers_do_so_too_but_need_the_network_at_level_1() {
-    compare(WITH_A_LOOPBACK, Some("--allow-network"));
-}
-
-#[test]
 #[ignore = "needs Python, the programs that it runs and sandbox level 2"]
 fn what_level_1_refuses_names_level_2() {
     compare(NOT_AT_LEVEL_1, Some("level 2"));
@@ -252,4 +246,14 @@ fn a_script_that_does_without_tmp_succeeds_at_level_1() {
     let (_, node) = node_at(1, &dir);
     let said = run_inside(&node, &[], "mktemp -p /tmp || mktemp");
     assert!(said.code == 0 && said.err.contains("Permission denied"), "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Python, the programs that it runs and sandbox level 2"]
+    fn servers_do_so_too_but_need_the_network_at_level_1() {
+        compare(WITH_A_LOOPBACK, Some("--allow-network"));
+    }
 }

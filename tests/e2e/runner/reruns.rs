@@ -194,53 +194,6 @@ fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_h
 }
 
 #[test]
-#[ignore = "needs sandbox level 2; slow"]
-fn a_command_that_does_without_a_missing_program_succeeds() {
-    let (trio, programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-
-    for client in CLIENTS {
-        for line in [
-            "cp {} {.}.out; env fancy; true",
-            "env fancy {} | grep . > {.}.out || cp {} {.}.out",
-            "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
-            "env nowhere | cat {} - > {.}.out",
-            "mkdir /tmp/b; ln -s /bin/cat /tmp/b/fancy; PATH=$PATH:/tmp/b; fancy {} 2>/dev/null | cat > {.}.out",
-            // An installer does its work only if it does not find the program.
-            "mkdir /tmp/b; PATH=/tmp/b:$PATH; eval comm${n}and -v fancy >&2 || ln -s /bin/cat /tmp/b/fancy; fancy {} > {.}.out",
-        ] {
-            let said = run_without_fancy(&place, &programs, client, line);
-            let outcome = (said.code, &*said.out, said.err.contains("are empty"));
-            assert_eq!(outcome, (0, "1\n", false), "{client}\n{line}\n{said:?}");
-        }
-    }
-
-    // An empty file may be the right result.
-    for line in [
-        "env fancy {}; touch {.}.out",
-        "env fancy {} >/dev/null; touch {.}.out",
-        "version=$(env fancy {} | head -n 1); touch {.}.out",
-        "env fancy {} > {.}.out || grep x {} > {.}.out || true",
-        "env fancy {} | grep . > {.}.out || grep x {} > {.}.out || true",
-        "for tool in ~/mine/fancy grep; do $tool x {} | sort > {.}.out; test -s {.}.out && break; done; true",
-        "~/mine/fancy {}; test -e ~/mine/fancy || touch {.}.out",
-        "env fancy {} | cat 2> {.}.out",
-        "exec 3> {.}.out; env fancy {} | cat",
-        "(env fancy {}; grep x {}; true) | sort > {.}.out",
-        r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
-        "f=fan; env ${f}cy {}; touch {.}.out",
-        "env OUTSIDE/fancy {}; touch {.}.out",
-        "~/mine/fancy {}; touch {.}.out",
-    ] {
-        for client in &CLIENTS[..3] {
-            let said = run_without_fancy(&place, &programs, client, line);
-            let warnings = said.err.matches("files are empty, and it has not found `").count();
-            assert_eq!((said.code, warnings), (0, 1), "{client}\n{line}\n{said:?}");
-        }
-    }
-}
-
-#[test]
 #[ignore = "needs sandbox level 2"]
 fn a_path_that_the_user_lacks_too_gives_the_result_of_the_users_shell() {
     let (trio, programs) = unequal();
@@ -435,34 +388,6 @@ fn no_placeholder_repeats_output_that_the_user_has() {
 const PYTHON_RUN: &str = "python3 -Bc 'import rc_node, sys; rc_node.Client().run(sys.argv[1:], capture_output=False)'";
 
 #[test]
-#[ignore = "needs sandbox level 2, Python and make; slow"]
-fn the_first_output_hides_no_missing_program() {
-    let (trio, _programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-    place.ok(r"printf 'report:\n\t@echo building; sleep 2\n\t@rare a 2>/dev/null | sort >report\n' >Makefile");
-    let said = place.run("rc-node exec --here -- make && cat report");
-    assert!(said.out == "building\nrare a\n" && said.err.contains("repeated an attempt on barn"), "{said:?}");
-
-    let python = format!("PYTHONPATH={}/../node/python {PYTHON_RUN} LINE", env!("CARGO_MANIFEST_DIR"));
-    let clients = ["rc-node exec -- LINE", "rc-node logs -f $(rc-node exec --detach -- LINE)", &python];
-    for (at, client) in clients.into_iter().enumerate() {
-        // A device is avoided for the kind of work that it has failed, so each line has a program of its own.
-        let run = |name: &str, start: &str| {
-            let line =
-                format!("sh -c '{name}{at}() {{ :; }}; {name}{at}; {start}; sleep 4; r=ra; ${{r}}re a 2>&- | cat'");
-            place.run(&client.replace("LINE", &line))
-        };
-
-        let said = run("f", "echo on $RC_DEVICE");
-        assert_eq!((said.code, &*said.out), (0, "on barn\nrare a\n"), "{client}\n{said:?}");
-        assert!(said.err.contains("the first lines are from the stopped attempt"), "{client}\n{said:?}");
-
-        let said = run("g", "[ $RC_DEVICE = attic ] || echo a line that only barn prints");
-        assert!(said.code != 0 && said.err.contains("part of the output is missing"), "{client}\n{said:?}");
-    }
-}
-
-#[test]
 #[ignore = "needs sandbox level 2"]
 fn a_command_with_output_does_not_start_again_for_a_program_that_no_device_has() {
     let (trio, programs) = unequal();
@@ -470,28 +395,6 @@ fn a_command_with_output_does_not_start_again_for_a_program_that_no_device_has()
     let exec = format!("PATH=$PATH:{}/mine rc-node exec -- {line}", programs.path().display());
     let said = Workplace::new(&trio.nodes[0]).run(&exec);
     assert!(said.out == "begun\nend\n" && !said.err.contains("again"), "{said:?}");
-}
-
-#[test]
-#[ignore = "needs sandbox level 2; slow"]
-fn attach_prints_the_output_of_a_command_once() {
-    let (trio, _programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-    let attach = |script: &str| place.ok(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
-
-    for end in ["rare a || true", "if command -v rare; then rare a; fi"] {
-        assert_eq!(attach(&format!("echo $RC_DEVICE; sleep 8; {end}; echo end")), "barn\nend\n", "{end}");
-    }
-    assert_eq!(attach("echo $RC_DEVICE; sleep 2; rare b 2>&- | cat"), "attic\nrare b\n");
-    let script = "echo begun; sleep 8; if true; then rare b 2>&- | cat; fi";
-    let said = place.run(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
-    assert!(said.out == "begun\nrare b\n" && said.err.contains("lacks `rare`"), "{said:?}");
-    assert_eq!(attach("echo $RC_DEVICE; sleep 8; r=ra; ${r}re a 2>&-; echo end"), "barn\nrare a\nend\n");
-
-    let whole = place.ok("seq 1000; echo rare b");
-    assert_eq!(attach("seq 1000; sleep 2; r=ra; ${r}re b"), whole);
-    assert!(place.ok("rc-node show last").contains("repeated an attempt on barn"));
-    assert_eq!(place.ok("rc-node attach last"), whole);
 }
 
 #[test]
@@ -548,5 +451,106 @@ fn a_command_that_waits_for_the_device_with_its_program_says_so() {
     film.finish();
     for id in &ids {
         assert_eq!(attic.result(id, PATIENCE)["result"]["stdout"], "rare\n");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs sandbox level 2"]
+    fn a_command_that_does_without_a_missing_program_succeeds() {
+        let (trio, programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+
+        for client in CLIENTS {
+            for line in [
+                "cp {} {.}.out; env fancy; true",
+                "env fancy {} | grep . > {.}.out || cp {} {.}.out",
+                "if env fancy | grep .; then exit 1; else cp {} {.}.out; fi",
+                "env nowhere | cat {} - > {.}.out",
+                "mkdir /tmp/b; ln -s /bin/cat /tmp/b/fancy; PATH=$PATH:/tmp/b; fancy {} 2>/dev/null | cat > {.}.out",
+                // An installer does its work only if it does not find the program.
+                "mkdir /tmp/b; PATH=/tmp/b:$PATH; eval comm${n}and -v fancy >&2 || ln -s /bin/cat /tmp/b/fancy; fancy {} > {.}.out",
+            ] {
+                let said = run_without_fancy(&place, &programs, client, line);
+                let outcome = (said.code, &*said.out, said.err.contains("are empty"));
+                assert_eq!(outcome, (0, "1\n", false), "{client}\n{line}\n{said:?}");
+            }
+        }
+
+        // An empty file may be the right result.
+        for line in [
+            "env fancy {}; touch {.}.out",
+            "env fancy {} >/dev/null; touch {.}.out",
+            "version=$(env fancy {} | head -n 1); touch {.}.out",
+            "env fancy {} > {.}.out || grep x {} > {.}.out || true",
+            "env fancy {} | grep . > {.}.out || grep x {} > {.}.out || true",
+            "for tool in ~/mine/fancy grep; do $tool x {} | sort > {.}.out; test -s {.}.out && break; done; true",
+            "~/mine/fancy {}; test -e ~/mine/fancy || touch {.}.out",
+            "env fancy {} | cat 2> {.}.out",
+            "exec 3> {.}.out; env fancy {} | cat",
+            "(env fancy {}; grep x {}; true) | sort > {.}.out",
+            r#"awk 'BEGIN { system("fan" "cy") }' {} > {.}.out"#,
+            "f=fan; env ${f}cy {}; touch {.}.out",
+            "env OUTSIDE/fancy {}; touch {.}.out",
+            "~/mine/fancy {}; touch {.}.out",
+        ] {
+            for client in &CLIENTS[..3] {
+                let said = run_without_fancy(&place, &programs, client, line);
+                let warnings = said.err.matches("files are empty, and it has not found `").count();
+                assert_eq!((said.code, warnings), (0, 1), "{client}\n{line}\n{said:?}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "needs sandbox level 2, Python and make"]
+    fn the_first_output_hides_no_missing_program() {
+        let (trio, _programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+        place.ok(r"printf 'report:\n\t@echo building; sleep 2\n\t@rare a 2>/dev/null | sort >report\n' >Makefile");
+        let said = place.run("rc-node exec --here -- make && cat report");
+        assert!(said.out == "building\nrare a\n" && said.err.contains("repeated an attempt on barn"), "{said:?}");
+
+        let python = format!("PYTHONPATH={}/../node/python {PYTHON_RUN} LINE", env!("CARGO_MANIFEST_DIR"));
+        let clients = ["rc-node exec -- LINE", "rc-node logs -f $(rc-node exec --detach -- LINE)", &python];
+        for (at, client) in clients.into_iter().enumerate() {
+            // A device is avoided for the kind of work that it has failed, so each line has a program of its own.
+            let run = |name: &str, start: &str| {
+                let line =
+                    format!("sh -c '{name}{at}() {{ :; }}; {name}{at}; {start}; sleep 4; r=ra; ${{r}}re a 2>&- | cat'");
+                place.run(&client.replace("LINE", &line))
+            };
+
+            let said = run("f", "echo on $RC_DEVICE");
+            assert_eq!((said.code, &*said.out), (0, "on barn\nrare a\n"), "{client}\n{said:?}");
+            assert!(said.err.contains("the first lines are from the stopped attempt"), "{client}\n{said:?}");
+
+            let said = run("g", "[ $RC_DEVICE = attic ] || echo a line that only barn prints");
+            assert!(said.code != 0 && said.err.contains("part of the output is missing"), "{client}\n{said:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs sandbox level 2"]
+    fn attach_prints_the_output_of_a_command_once() {
+        let (trio, _programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+        let attach = |script: &str| place.ok(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
+
+        for end in ["rare a || true", "if command -v rare; then rare a; fi"] {
+            assert_eq!(attach(&format!("echo $RC_DEVICE; sleep 8; {end}; echo end")), "barn\nend\n", "{end}");
+        }
+        assert_eq!(attach("echo $RC_DEVICE; sleep 2; rare b 2>&- | cat"), "attic\nrare b\n");
+        let script = "echo begun; sleep 8; if true; then rare b 2>&- | cat; fi";
+        let said = place.run(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
+        assert!(said.out == "begun\nrare b\n" && said.err.contains("lacks `rare`"), "{said:?}");
+        assert_eq!(attach("echo $RC_DEVICE; sleep 8; r=ra; ${r}re a 2>&-; echo end"), "barn\nrare a\nend\n");
+
+        let whole = place.ok("seq 1000; echo rare b");
+        assert_eq!(attach("seq 1000; sleep 2; r=ra; ${r}re b"), whole);
+        assert!(place.ok("rc-node show last").contains("repeated an attempt on barn"));
+        assert_eq!(place.ok("rc-node attach last"), whole);
     }
 }

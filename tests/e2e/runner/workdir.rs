@@ -27,86 +27,6 @@ fn shell(dir: &Path, script: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs curl; slow"]
-fn its_files_are_read_on_any_device_until_they_are_removed() {
-    rc_rig::needs!(Program("curl"));
-    let (mut trio, dir) = (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
-    let outside = dir.path().join("outside");
-    fs::write(&outside, "private").expect("room");
-    let script = format!(
-        "umask 022; mkdir -p sub/deep; echo why >log; seq 300000 >sub/deep/long; : >\"$(printf 'a b\\377')\"; \
-         : >$(printf %0200d 0); chmod 755 log; find . -type f -exec touch -d @1700000000 {{}} +; \
-         ln -s {} link; ln -s {} up; mkfifo pipe",
-        outside.display(),
-        dir.path().display()
-    );
-    let id = &fail(&trio.nodes[0], &["--only-device", "barn"], &format!("{script}; exit 3"), 3);
-    let reader = &trio.nodes[2];
-    for verb in ["show", "result", "wait"] {
-        let said = reader.say(&[verb, id]);
-        assert!((said.out + &said.err).contains(&format!("rc-node workdir ls {id}")), "{verb}");
-    }
-    let listed = reader.json(&["workdir", "ls", id]);
-    let files = listed["files"].as_array().expect("files").iter().skip(1);
-    let seen: Vec<_> = files.map(|file| format!("{} {}", file["path"], file["kind"]).replace('"', "")).collect();
-    let expected = "a b\u{fffd} file, link link, log file, pipe special, sub directory, sub/deep directory, \
-                    sub/deep/long file, up link";
-    assert_eq!((seen.join(", ").as_str(), &listed["device"]), (expected, &json!("barn")));
-    assert_eq!(trio.nodes[1].say(&["workdir", "cat", id, "./log"]).out, "why\n");
-    assert_eq!(reader.say(&["workdir", "cat", id, "sub/deep/long"]).out, shell(dir.path(), "seq 300000"));
-
-    // The same script here is the oracle for `get`, and tar for the archive.
-    shell(dir.path(), &format!("mkdir here; cd here; {script}"));
-    let got = dir.path().join("got");
-    let said = reader.say(&["workdir", "get", id, "--out", got.to_str().expect("text")]);
-    assert!(said.code == 0 && said.err.contains("wrote 4 files") && said.err.contains("special files: 3"), "{said:?}");
-    let (socket, route) = (reader.api().socket, format!("http://localhost/v1/tasks/{id}/workdir/archive"));
-    shell(dir.path(), &format!("mkdir tar; curl -sf --unix-socket {} {route} | tar -xC tar", socket.display()));
-    let sums = "find . -type f -exec sh -c 'echo \"$1\" $(cksum <\"$1\") $(date -r \"$1\") $(test -x \"$1\"; echo $?)' - {} \\; | sort";
-    let [here, fetched, untarred] = ["here", "got", "tar"].map(|name| shell(&dir.path().join(name), sums));
-    assert_eq!((&fetched, &untarred), (&here, &here));
-    assert_eq!(shell(&got, "find . ! -type f ! -type d"), "");
-    refuses(reader, &["get", id, "log", "--out", got.to_str().expect("text")], 1, "File exists");
-
-    refuses(reader, &["cat", id, "link"], 2, "not a regular file (link)");
-    refuses(reader, &["cat", id, "pipe"], 2, "not a regular file (special)");
-    refuses(reader, &["cat", id, "."], 2, "not a regular file (directory)");
-    refuses(reader, &["cat", id, "up/outside"], 3, "no such file");
-    refuses(reader, &["cat", id, "../x"], 2, "without `..`");
-    refuses(reader, &["cat", id, outside.to_str().expect("text")], 2, "must be relative");
-    refuses(reader, &["ls", id, "--device", "attic"], 3, "attic does not have it");
-
-    trio.nodes[1].kill();
-    let is_offline = |trio: &Trio| Some(()).filter(|()| trio.nodes[2].sees().len() == 2).ok_or_else(String::new);
-    until("barn is offline", PATIENCE, || is_offline(&trio));
-    refuses(&trio.nodes[2], &["ls", id], 1, "only barn can have it, and that device is offline");
-    trio.nodes[1].start();
-    trio.complete();
-    assert_eq!(trio.nodes[2].say(&["workdir", "cat", id, "log"]).out, "why\n");
-
-    let [first, second] = [(); 2].map(|()| fail(&trio.nodes[0], &["--only-device", "barn"], ": >a; exit 1", 1));
-    let freed =
-        trio.nodes[2].json(&["rm", id])["devices"].as_array().expect("devices").iter().any(|it| it["freed"] != 0);
-    assert!(freed);
-    refuses(&trio.nodes[2], &["ls", id], 3, "were removed");
-    let kept = format!(
-        "find {} {}/rc-node-work-* /var/cache/rc-node /var/tmp/rc-node-work-* -name '{{ID}}-*' 2>/dev/null; true",
-        trio.nodes[1].dir.display(),
-        std::env::temp_dir().display()
-    );
-    let is_on_disk = |id: &str| !shell(dir.path(), &kept.replace("{ID}", id)).is_empty();
-    assert!(!is_on_disk(id) && is_on_disk(&first));
-    // A device that is off removes it when it returns.
-    trio.nodes[1].kill();
-    until("barn is offline", PATIENCE, || is_offline(&trio));
-    assert_eq!(trio.nodes[0].say(&["rm", &first]).code, 0);
-    trio.nodes[1].start();
-    trio.complete();
-    until("it is removed", PATIENCE, || if is_on_disk(&first) { Err(first.clone()) } else { Ok(()) });
-    assert!(is_on_disk(&second) && trio.nodes[0].say(&["blob", "prune"]).code == 0 && !is_on_disk(&second));
-}
-
-#[test]
 fn directories_are_kept_only_if_files_would_be_lost_and_only_within_the_limits() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node =
@@ -185,4 +105,92 @@ fn a_node_of_root_works_outside_of_tmp_and_clears_what_a_crash_has_left_there() 
 
     drop(node);
     assert!(!Path::new(&format!("/var/cache/rc-node/rc-node-work-{}", &hash[..16])).exists(), "tests leave no files");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs curl"]
+    fn its_files_are_read_on_any_device_until_they_are_removed() {
+        rc_rig::needs!(Program("curl"));
+        let (mut trio, dir) =
+            (Trio::start(&["--allow", "command"]), tempfile::tempdir().expect("a temporary directory"));
+        let outside = dir.path().join("outside");
+        fs::write(&outside, "private").expect("room");
+        let script = format!(
+            "umask 022; mkdir -p sub/deep; echo why >log; seq 300000 >sub/deep/long; : >\"$(printf 'a b\\377')\"; \
+         : >$(printf %0200d 0); chmod 755 log; find . -type f -exec touch -d @1700000000 {{}} +; \
+         ln -s {} link; ln -s {} up; mkfifo pipe",
+            outside.display(),
+            dir.path().display()
+        );
+        let id = &fail(&trio.nodes[0], &["--only-device", "barn"], &format!("{script}; exit 3"), 3);
+        let reader = &trio.nodes[2];
+        for verb in ["show", "result", "wait"] {
+            let said = reader.say(&[verb, id]);
+            assert!((said.out + &said.err).contains(&format!("rc-node workdir ls {id}")), "{verb}");
+        }
+        let listed = reader.json(&["workdir", "ls", id]);
+        let files = listed["files"].as_array().expect("files").iter().skip(1);
+        let seen: Vec<_> = files.map(|file| format!("{} {}", file["path"], file["kind"]).replace('"', "")).collect();
+        let expected = "a b\u{fffd} file, link link, log file, pipe special, sub directory, sub/deep directory, \
+                    sub/deep/long file, up link";
+        assert_eq!((seen.join(", ").as_str(), &listed["device"]), (expected, &json!("barn")));
+        assert_eq!(trio.nodes[1].say(&["workdir", "cat", id, "./log"]).out, "why\n");
+        assert_eq!(reader.say(&["workdir", "cat", id, "sub/deep/long"]).out, shell(dir.path(), "seq 300000"));
+
+        // The same script here is the oracle for `get`, and tar for the archive.
+        shell(dir.path(), &format!("mkdir here; cd here; {script}"));
+        let got = dir.path().join("got");
+        let said = reader.say(&["workdir", "get", id, "--out", got.to_str().expect("text")]);
+        assert!(
+            said.code == 0 && said.err.contains("wrote 4 files") && said.err.contains("special files: 3"),
+            "{said:?}"
+        );
+        let (socket, route) = (reader.api().socket, format!("http://localhost/v1/tasks/{id}/workdir/archive"));
+        shell(dir.path(), &format!("mkdir tar; curl -sf --unix-socket {} {route} | tar -xC tar", socket.display()));
+        let sums = "find . -type f -exec sh -c 'echo \"$1\" $(cksum <\"$1\") $(date -r \"$1\") $(test -x \"$1\"; echo $?)' - {} \\; | sort";
+        let [here, fetched, untarred] = ["here", "got", "tar"].map(|name| shell(&dir.path().join(name), sums));
+        assert_eq!((&fetched, &untarred), (&here, &here));
+        assert_eq!(shell(&got, "find . ! -type f ! -type d"), "");
+        refuses(reader, &["get", id, "log", "--out", got.to_str().expect("text")], 1, "File exists");
+
+        refuses(reader, &["cat", id, "link"], 2, "not a regular file (link)");
+        refuses(reader, &["cat", id, "pipe"], 2, "not a regular file (special)");
+        refuses(reader, &["cat", id, "."], 2, "not a regular file (directory)");
+        refuses(reader, &["cat", id, "up/outside"], 3, "no such file");
+        refuses(reader, &["cat", id, "../x"], 2, "without `..`");
+        refuses(reader, &["cat", id, outside.to_str().expect("text")], 2, "must be relative");
+        refuses(reader, &["ls", id, "--device", "attic"], 3, "attic does not have it");
+
+        trio.nodes[1].kill();
+        let is_offline = |trio: &Trio| Some(()).filter(|()| trio.nodes[2].sees().len() == 2).ok_or_else(String::new);
+        until("barn is offline", PATIENCE, || is_offline(&trio));
+        refuses(&trio.nodes[2], &["ls", id], 1, "only barn can have it, and that device is offline");
+        trio.nodes[1].start();
+        trio.complete();
+        assert_eq!(trio.nodes[2].say(&["workdir", "cat", id, "log"]).out, "why\n");
+
+        let [first, second] = [(); 2].map(|()| fail(&trio.nodes[0], &["--only-device", "barn"], ": >a; exit 1", 1));
+        let freed =
+            trio.nodes[2].json(&["rm", id])["devices"].as_array().expect("devices").iter().any(|it| it["freed"] != 0);
+        assert!(freed);
+        refuses(&trio.nodes[2], &["ls", id], 3, "were removed");
+        let kept = format!(
+            "find {} {}/rc-node-work-* /var/cache/rc-node /var/tmp/rc-node-work-* -name '{{ID}}-*' 2>/dev/null; true",
+            trio.nodes[1].dir.display(),
+            std::env::temp_dir().display()
+        );
+        let is_on_disk = |id: &str| !shell(dir.path(), &kept.replace("{ID}", id)).is_empty();
+        assert!(!is_on_disk(id) && is_on_disk(&first));
+        // A device that is off removes it when it returns.
+        trio.nodes[1].kill();
+        until("barn is offline", PATIENCE, || is_offline(&trio));
+        assert_eq!(trio.nodes[0].say(&["rm", &first]).code, 0);
+        trio.nodes[1].start();
+        trio.complete();
+        until("it is removed", PATIENCE, || if is_on_disk(&first) { Err(first.clone()) } else { Ok(()) });
+        assert!(is_on_disk(&second) && trio.nodes[0].say(&["blob", "prune"]).code == 0 && !is_on_disk(&second));
+    }
 }

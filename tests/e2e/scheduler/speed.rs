@@ -35,17 +35,6 @@ fn fast_and_slow() -> Trio {
 }
 
 #[test]
-#[ignore = "needs an idle machine"]
-fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
-    let trio = Trio::start_with(&[], |node| node.unset(&rc_rig::settings::FIXED_HARDWARE));
-    let peers = records(&trio.nodes[0]);
-    assert!(peers.as_array().is_some_and(|rows| rows.iter().all(|row| row["speed"].as_u64() > Some(0))), "{peers:#}");
-    assert!(trio.nodes[0].say(&["peers"]).out.contains("CORES  SPEED"));
-    let plan = trio.nodes[0].json(&["plan", "python_eval", "-p", "expression=1"]).to_string();
-    assert!(plan.contains("\"speed\":") && !plan.contains("speed_bonus"), "{plan}");
-}
-
-#[test]
 #[ignore = "needs a sandbox"]
 fn the_fast_device_gets_the_first_command_and_overtakes_the_slow_one() {
     let trio = fast_and_slow();
@@ -99,4 +88,22 @@ fn the_fast_device_gets_the_first_command_and_overtakes_the_slow_one() {
     });
     let listed = trio.nodes[1].say(&["ps"]);
     assert!(listed.code == 0 && listed.out.contains("completed"), "{listed:?}");
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs an idle machine"]
+    fn nodes_on_one_machine_measure_their_speed_and_count_as_equal() {
+        let trio = Trio::start_with(&[], |node| node.unset(&rc_rig::settings::FIXED_HARDWARE));
+        let peers = records(&trio.nodes[0]);
+        assert!(
+            peers.as_array().is_some_and(|rows| rows.iter().all(|row| row["speed"].as_u64() > Some(0))),
+            "{peers:#}"
+        );
+        assert!(trio.nodes[0].say(&["peers"]).out.contains("CORES  SPEED"));
+        let plan = trio.nodes[0].json(&["plan", "python_eval", "-p", "expression=1"]).to_string();
+        assert!(plan.contains("\"speed\":") && !plan.contains("speed_bonus"), "{plan}");
+    }
 }

@@ -30,18 +30,23 @@ others = [connect() for _ in range(4)]
 assert not any(map(ask, others)) and ask(lasting)
 "#;
 
-#[test]
-#[ignore = "takes two minutes"]
-fn a_replica_comes_with_the_load_and_goes_after_its_last_connection() {
-    let trio = Trio::start(&SERVING);
-    let place = Workplace::new(&trio.nodes[0]);
-    std::fs::write(place.here.join("server.py"), SERVER).unwrap();
-    std::fs::write(place.here.join("client.py"), CLIENT).unwrap();
-    place.fails("rc-node serve add web --replicas 1-3 -- true", "only with a `port`");
-    place.fails("rc-node serve add web --replicas 1-3 --port 1 --here -- true", "has a volume");
+mod slow {
+    use super::*;
 
-    place.ok("rc-node serve add web --port 8000 --replicas 1-2 --idle 5s --in server.py -- python3 server.py");
-    let client = place.command("rc-node exec --timeout 3m --connect web --in client.py -- python3 client.py").status();
-    assert!(client.unwrap().success());
-    place.ok("until rc-node serve ls | grep -q 1/1-2; do sleep 1; done");
+    #[test]
+    #[ignore = "takes two minutes"]
+    fn a_replica_comes_with_the_load_and_goes_after_its_last_connection() {
+        let trio = Trio::start(&SERVING);
+        let place = Workplace::new(&trio.nodes[0]);
+        std::fs::write(place.here.join("server.py"), SERVER).unwrap();
+        std::fs::write(place.here.join("client.py"), CLIENT).unwrap();
+        place.fails("rc-node serve add web --replicas 1-3 -- true", "only with a `port`");
+        place.fails("rc-node serve add web --replicas 1-3 --port 1 --here -- true", "has a volume");
+
+        place.ok("rc-node serve add web --port 8000 --replicas 1-2 --idle 5s --in server.py -- python3 server.py");
+        let client =
+            place.command("rc-node exec --timeout 3m --connect web --in client.py -- python3 client.py").status();
+        assert!(client.unwrap().success());
+        place.ok("until rc-node serve ls | grep -q 1/1-2; do sleep 1; done");
+    }
 }

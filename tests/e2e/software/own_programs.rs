@@ -273,38 +273,52 @@ fn a_failed_command_names_the_files_that_in_has_left_out() {
     }
 }
 
-#[test]
-#[ignore = "needs micromamba and uv; slow"]
-fn a_program_brings_the_package_that_owns_it() {
-    rc_rig::needs!(PackageManagers);
-    let channel = TestChannel::start();
-    let trio = Trio::start_with(&[], |node| assign_part(node, &channel));
-    let place = &Workplace::new(&trio.nodes[0]);
-    let sources =
-        String::from_iter(channel.variables().iter().map(|(name, value)| format!("export {name}='{value}'; ")));
+mod slow {
+    use super::*;
 
-    // The sources have newer versions of each.
-    let conda = "micromamba create -qy -r $top/mamba -p $top/conda -c conda-forge hello=1.0";
-    says(place, &format!("({sources}{conda}); PATH=$top/conda/bin:$PATH; same --here hello"), "hello 1.0, from conda");
-    let brew = "tool Cellar/hello/2.7_1/bin/hello true; mkdir ../bin; ln -s ../Cellar/hello/2.7_1/bin/hello ../bin";
-    says(place, &format!("{brew}; rc-node exec --with local:hello -- hello"), "gets hello 2.0 instead of 2.7");
+    #[test]
+    #[ignore = "needs micromamba and uv"]
+    fn a_program_brings_the_package_that_owns_it() {
+        rc_rig::needs!(PackageManagers);
+        let channel = TestChannel::start();
+        let trio = Trio::start_with(&[], |node| assign_part(node, &channel));
+        let place = &Workplace::new(&trio.nodes[0]);
+        let sources =
+            String::from_iter(channel.variables().iter().map(|(name, value)| format!("export {name}='{value}'; ")));
 
-    let uv = "export UV_CACHE_DIR=$top/cache UV_TOOL_DIR=$top/tools UV_TOOL_BIN_DIR=$top/bin UV_PYTHON=/usr/bin/python3
+        // The sources have newer versions of each.
+        let conda = "micromamba create -qy -r $top/mamba -p $top/conda -c conda-forge hello=1.0";
+        says(
+            place,
+            &format!("({sources}{conda}); PATH=$top/conda/bin:$PATH; same --here hello"),
+            "hello 1.0, from conda",
+        );
+        let brew = "tool Cellar/hello/2.7_1/bin/hello true; mkdir ../bin; ln -s ../Cellar/hello/2.7_1/bin/hello ../bin";
+        says(place, &format!("{brew}; rc-node exec --with local:hello -- hello"), "gets hello 2.0 instead of 2.7");
+
+        let uv =
+            "export UV_CACHE_DIR=$top/cache UV_TOOL_DIR=$top/tools UV_TOOL_BIN_DIR=$top/bin UV_PYTHON=/usr/bin/python3
         uv tool install pure==1.0; uv venv $top/env; uv pip install --python $top/env science arrays==1.0 extra";
-    says(place, &format!("({sources}{uv}); same --here pure"), "local:pure is pip:pure==1.0");
-    let active = ". ../env/bin/activate; echo 'import science, arrays; print(arrays.VERSION)' >a.py";
-    says(place, &format!("{active}; same --here 'python3 a.py'"), "--with local:python3 is added");
-    let own_module = "echo 'import a' >b.py; rc-node map --here 'python3 b.py {}' ::: 1 | grep -x 1.0";
-    says(place, &format!("{active}; {own_module}"), "--with local:python3 is added");
-    let editable = "mkdir src; touch src/mine.py; echo $PWD/src >$(echo ../env/lib/*/site-packages)/mine.pth";
-    let said = says(place, &format!("{active}; {editable}; same --here 'cd src; python3 -Bc \"import mine\"'"), "");
-    assert!(!said.contains("is added"), "{said}");
-    // This line works without the environment, so it keeps its software.
-    let optional = r"printf 'import json\ntry: import science\nexcept ImportError: pass\n' >c.py";
-    says(place, &format!("{active}; {optional}; same --here 'python3 c.py'"), "env is not used; for its packages, add");
-    // The index has a project of this name, which is not the user's.
-    let from_git = r#"echo '{"url": "git+x"}' >$(echo ../env/lib/*/*/extra-*)/direct_url.json"#;
-    let line = "same '--here --with local:python' 'python a.py'; ! rc-node exec --with local:python -- python -m extra";
-    says(place, &format!("{active}; {from_git}; {line}"), "not from an index: extra");
-    assert_eq!(channel.downloads("arrays-2.0"), 0);
+        says(place, &format!("({sources}{uv}); same --here pure"), "local:pure is pip:pure==1.0");
+        let active = ". ../env/bin/activate; echo 'import science, arrays; print(arrays.VERSION)' >a.py";
+        says(place, &format!("{active}; same --here 'python3 a.py'"), "--with local:python3 is added");
+        let own_module = "echo 'import a' >b.py; rc-node map --here 'python3 b.py {}' ::: 1 | grep -x 1.0";
+        says(place, &format!("{active}; {own_module}"), "--with local:python3 is added");
+        let editable = "mkdir src; touch src/mine.py; echo $PWD/src >$(echo ../env/lib/*/site-packages)/mine.pth";
+        let said = says(place, &format!("{active}; {editable}; same --here 'cd src; python3 -Bc \"import mine\"'"), "");
+        assert!(!said.contains("is added"), "{said}");
+        // This line works without the environment, so it keeps its software.
+        let optional = r"printf 'import json\ntry: import science\nexcept ImportError: pass\n' >c.py";
+        says(
+            place,
+            &format!("{active}; {optional}; same --here 'python3 c.py'"),
+            "env is not used; for its packages, add",
+        );
+        // The index has a project of this name, which is not the user's.
+        let from_git = r#"echo '{"url": "git+x"}' >$(echo ../env/lib/*/*/extra-*)/direct_url.json"#;
+        let line =
+            "same '--here --with local:python' 'python a.py'; ! rc-node exec --with local:python -- python -m extra";
+        says(place, &format!("{active}; {from_git}; {line}"), "not from an index: extra");
+        assert_eq!(channel.downloads("arrays-2.0"), 0);
+    }
 }

@@ -23,24 +23,10 @@ fn check(part: &str) {
 }
 
 #[test]
-#[ignore = "needs Python, micromamba and uv; slow"]
-fn a_project_gets_the_packages_of_uv_run() {
-    rc_rig::needs!(PackageManagers, Python);
-    check("Projects");
-}
-
-#[test]
 #[ignore = "needs Python, micromamba, uv and git"]
 fn dependencies_may_constrain_a_project_with_a_dynamic_version() {
     rc_rig::needs!(PackageManagers, Python, Program("git"));
     check("DynamicVersions");
-}
-
-#[test]
-#[ignore = "needs Python, micromamba and uv; slow"]
-fn no_other_version_is_installed_without_a_word() {
-    rc_rig::needs!(PackageManagers, Python);
-    check("Versions");
 }
 
 #[test]
@@ -117,4 +103,22 @@ fn a_guest_has_caches_of_its_own() {
     assert_eq!([&guest, &guest, &host].map(counted), ["attic 1\n", "attic 2\n", "attic 1\n"]);
     let said = guest.say(&["schedule", "add", "fill", "@daily", "--cache", "n:c", "--", "true"]);
     assert!(said.code == 2 && said.err.contains("a guest's schedule"), "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Python, micromamba and uv"]
+    fn a_project_gets_the_packages_of_uv_run() {
+        rc_rig::needs!(PackageManagers, Python);
+        check("Projects");
+    }
+
+    #[test]
+    #[ignore = "needs Python, micromamba and uv"]
+    fn no_other_version_is_installed_without_a_word() {
+        rc_rig::needs!(PackageManagers, Python);
+        check("Versions");
+    }
 }

@@ -322,14 +322,19 @@ fn what_is_not_found_leads_to_with() {
     assert!(!desk.fails("exec -- v/bin/python", 127, "add --with local:python,").contains("add --in"));
 }
 
-#[test]
-#[ignore = "downloads Python from conda-forge, and Pillow from PyPI"]
-fn a_script_runs_with_packages_of_the_public_sources() {
-    let mut desk = SoftwareDesk::new(None);
-    desk.node.unset(&rc_rig::settings::NO_DOWNLOADS);
-    let header = "# /// script\n# requires-python = '==3.13.*'\n# dependencies = ['pillow']\n# ///\n";
-    let code = "import sys, PIL.Image\nPIL.Image.new('RGB', (8, 8)).save(sys.argv[1])\nprint(sys.version_info[:2])\n";
-    desk.write("thumb.py", [header, code].concat());
-    assert_eq!(desk.run("exec --script thumb.py --out small.png -- small.png"), "(3, 13)\n");
-    assert!(fs::read(desk.here.join("small.png")).expect("it came back").starts_with(b"\x89PNG"));
+mod public_sources {
+    use super::*;
+
+    #[test]
+    #[ignore = "downloads Python from conda-forge, and Pillow from PyPI"]
+    fn a_script_runs_with_packages_of_the_public_sources() {
+        let mut desk = SoftwareDesk::new(None);
+        desk.node.unset(&rc_rig::settings::NO_DOWNLOADS);
+        let header = "# /// script\n# requires-python = '==3.13.*'\n# dependencies = ['pillow']\n# ///\n";
+        let code =
+            "import sys, PIL.Image\nPIL.Image.new('RGB', (8, 8)).save(sys.argv[1])\nprint(sys.version_info[:2])\n";
+        desk.write("thumb.py", [header, code].concat());
+        assert_eq!(desk.run("exec --script thumb.py --out small.png -- small.png"), "(3, 13)\n");
+        assert!(fs::read(desk.here.join("small.png")).expect("it came back").starts_with(b"\x89PNG"));
+    }
 }

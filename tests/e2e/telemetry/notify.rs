@@ -288,41 +288,49 @@ fn neither_a_guest_nor_a_device_whose_owner_declines_has_the_targets() {
     }
 }
 
-#[test]
-#[ignore = "starts the server of ntfy in RC_NTFY"]
-fn a_real_ntfy_shows_title_and_text_as_they_were_written() {
-    struct ServerProcess(std::process::Child);
-    impl Drop for ServerProcess {
-        fn drop(&mut self) {
-            drop((self.0.kill(), self.0.wait()));
+mod real_ntfy {
+    use super::*;
+
+    #[test]
+    #[ignore = "starts the server of ntfy in RC_NTFY"]
+    fn a_real_ntfy_shows_title_and_text_as_they_were_written() {
+        struct ServerProcess(std::process::Child);
+        impl Drop for ServerProcess {
+            fn drop(&mut self) {
+                drop((self.0.kill(), self.0.wait()));
+            }
         }
+        let (node, dir) = alone(&COMMANDS);
+        let at = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").to_string();
+        let (program, config) =
+            (std::env::var("RC_NTFY").expect("RC_NTFY names the program"), dir.path().join("ntfy.yml"));
+        std::fs::write(&config, format!("listen-http: \"{at}\"\n")).expect("room");
+        let server = Command::new(program).args(["serve", "--config"]).arg(config).stderr(Stdio::null()).spawn();
+        let _server = ServerProcess(server.expect("ntfy starts"));
+        node.json(&["notify", "add", &format!("http://{at}/topic"), "--format", "ntfy"]);
+        let name = "é @all *a* =?UTF-8?Q?b?= 😀";
+        node.say(&[
+            "exec",
+            "--name",
+            name,
+            "--",
+            "sh",
+            "-c",
+            "yes ééééé | head -n 9000 | tr -d '\\n'; echo ' last'; exit 1",
+        ]);
+        let (message, _) = until("ntfy has it", PATIENCE, || {
+            let (mut stream, mut answer) = (TcpStream::connect(&at).map_err(|error| error.to_string())?, String::new());
+            write!(stream, "GET /topic/json?poll=1 HTTP/1.0\r\n\r\n").expect("a connection");
+            stream.read_to_string(&mut answer).expect("text");
+            serde_json::from_str::<Value>(answer.split_once("\r\n\r\n").unwrap_or_default().1).map_err(|_| answer)
+        });
+        assert_eq!(
+            [&message["title"], &message["tags"]],
+            [&json!(format!("{name} failed on attic")), &json!(["warning"])]
+        );
+        assert!(
+            message["attachment"].is_null() && message["message"].as_str().is_some_and(|text| text.ends_with("é last")),
+            "{message:#}"
+        );
     }
-    let (node, dir) = alone(&COMMANDS);
-    let at = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").to_string();
-    let (program, config) = (std::env::var("RC_NTFY").expect("RC_NTFY names the program"), dir.path().join("ntfy.yml"));
-    std::fs::write(&config, format!("listen-http: \"{at}\"\n")).expect("room");
-    let server = Command::new(program).args(["serve", "--config"]).arg(config).stderr(Stdio::null()).spawn();
-    let _server = ServerProcess(server.expect("ntfy starts"));
-    node.json(&["notify", "add", &format!("http://{at}/topic"), "--format", "ntfy"]);
-    let name = "é @all *a* =?UTF-8?Q?b?= 😀";
-    node.say(&[
-        "exec",
-        "--name",
-        name,
-        "--",
-        "sh",
-        "-c",
-        "yes ééééé | head -n 9000 | tr -d '\\n'; echo ' last'; exit 1",
-    ]);
-    let (message, _) = until("ntfy has it", PATIENCE, || {
-        let (mut stream, mut answer) = (TcpStream::connect(&at).map_err(|error| error.to_string())?, String::new());
-        write!(stream, "GET /topic/json?poll=1 HTTP/1.0\r\n\r\n").expect("a connection");
-        stream.read_to_string(&mut answer).expect("text");
-        serde_json::from_str::<Value>(answer.split_once("\r\n\r\n").unwrap_or_default().1).map_err(|_| answer)
-    });
-    assert_eq!([&message["title"], &message["tags"]], [&json!(format!("{name} failed on attic")), &json!(["warning"])]);
-    assert!(
-        message["attachment"].is_null() && message["message"].as_str().is_some_and(|text| text.ends_with("é last")),
-        "{message:#}"
-    );
 }

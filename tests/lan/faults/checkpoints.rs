@@ -5,14 +5,6 @@ use crate::testbed::lan::{Lan, PATIENCE};
 use crate::testbed::net::Link;
 use rc_rig::wait::until;
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn unchanged_files_are_not_sent_again() {
-    let lan = cases::cluster(4, &[]);
-    let times = cases::checkpoint_after_a_change(&lan, 40, 500_000);
-    assert!((2.0..=2.5).contains(&times), "{times:.2} times the changed file");
-}
-
 /// The last checkpoint takes longer to send than a node without one may take to stop.
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
@@ -36,4 +28,16 @@ fn a_stopping_node_hands_over_its_last_checkpoint_on_a_slow_link() {
         lan.hosts[0].run(&format!("rc-node wait {id} --timeout 100s >&2; rc-node result {id}")),
         "4000000 state/a"
     );
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn unchanged_files_are_not_sent_again() {
+        let lan = cases::cluster(4, &[]);
+        let times = cases::checkpoint_after_a_change(&lan, 40, 500_000);
+        assert!((2.0..=2.5).contains(&times), "{times:.2} times the changed file");
+    }
 }

@@ -42,38 +42,6 @@ pub fn leases_in_history(asked: &Device, id: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_completes() {
-    let (mut lan, place) = Lan::with_commands(4);
-    // Two ways to say that another device than the acceptor must run it.
-    for where_to in ["--exclude-devices", "--only-devices"] {
-        let others = if where_to == "--only-devices" { "barn,cellar,den" } else { NAMES[0] };
-        let gate = place.path().join("all").join(where_to);
-        let id = submit_until(&lan, &gate, &[where_to, others]);
-        let victim = lan.runner(0, &id);
-        assert_ne!(victim, 0);
-        let pace = lan.pace();
-        let began = Instant::now();
-        lan.devices[victim].kill();
-        let (_, second) = leased_again(&lan, 0, &id, PATIENCE);
-        let (took, allowed) = (began.elapsed(), pace.allows(KILLED_TIME_MAX));
-        note(&format!("kill -9 of the holder: leased again after {took:?}, at most {allowed:?}"));
-        assert_ne!(second, victim);
-        fs::write(gate, "").expect("room");
-        let asked = (1..4).find(|host| *host != victim).expect("one of two");
-        let result = lan.devices[asked].result(&id, PATIENCE);
-        assert_eq!((&result["status"], &result["device"]), (&"completed".into(), &NAMES[second].into()), "{result:#}");
-        let shown = lan.devices[asked].show(&id).expect("it is there");
-        assert_eq!(attempts(&shown).len(), 2, "{shown:#}");
-        assert_eq!(attempts(&shown)[0]["device"], NAMES[victim], "{shown:#}");
-        assert_eq!(leases_in_history(&lan.devices[asked], &id).len(), 2);
-        assert!(took <= allowed, "{took:?}, more than {allowed:?}");
-        lan.start(&[victim]);
-        lan.all_see_all();
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_task_runs_again_when_acceptor_and_holder_are_killed_together() {
     let (mut lan, place) = Lan::with_commands(4);
@@ -165,4 +133,44 @@ fn every_accepted_task_ends_after_all_devices_were_killed_at_once() {
         ids.len(),
         began.elapsed()
     ));
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_completes() {
+        let (mut lan, place) = Lan::with_commands(4);
+        // Two ways to say that another device than the acceptor must run it.
+        for where_to in ["--exclude-devices", "--only-devices"] {
+            let others = if where_to == "--only-devices" { "barn,cellar,den" } else { NAMES[0] };
+            let gate = place.path().join("all").join(where_to);
+            let id = submit_until(&lan, &gate, &[where_to, others]);
+            let victim = lan.runner(0, &id);
+            assert_ne!(victim, 0);
+            let pace = lan.pace();
+            let began = Instant::now();
+            lan.devices[victim].kill();
+            let (_, second) = leased_again(&lan, 0, &id, PATIENCE);
+            let (took, allowed) = (began.elapsed(), pace.allows(KILLED_TIME_MAX));
+            note(&format!("kill -9 of the holder: leased again after {took:?}, at most {allowed:?}"));
+            assert_ne!(second, victim);
+            fs::write(gate, "").expect("room");
+            let asked = (1..4).find(|host| *host != victim).expect("one of two");
+            let result = lan.devices[asked].result(&id, PATIENCE);
+            assert_eq!(
+                (&result["status"], &result["device"]),
+                (&"completed".into(), &NAMES[second].into()),
+                "{result:#}"
+            );
+            let shown = lan.devices[asked].show(&id).expect("it is there");
+            assert_eq!(attempts(&shown).len(), 2, "{shown:#}");
+            assert_eq!(attempts(&shown)[0]["device"], NAMES[victim], "{shown:#}");
+            assert_eq!(leases_in_history(&lan.devices[asked], &id).len(), 2);
+            assert!(took <= allowed, "{took:?}, more than {allowed:?}");
+            lan.start(&[victim]);
+            lan.all_see_all();
+        }
+    }
 }

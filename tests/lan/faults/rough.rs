@@ -75,57 +75,6 @@ fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn an_idle_slot_takes_over_from_a_throttled_device() {
-    all_clients_take_over(&pair([&format!("{HOLD}; sleep 1"), "sleep 3600"]), || {});
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn an_idle_slot_takes_over_results_that_do_not_get_home() {
-    let lan = pair([&format!("{HOLD}; sleep 1"), "head -c 30M /dev/urandom > $1.out; exit"]);
-    let limit_uploads = |rate: &str| {
-        ip(&format!(
-            "netns exec {} tc qdisc replace dev eth0 root tbf rate {rate} burst 16kb latency 50ms",
-            lan.net.host(1)
-        ));
-    };
-
-    // Behind the results of the last job, the device would get no inputs, and its commands would never start.
-    all_clients_take_over(&lan, || {
-        limit_uploads("1gbit");
-        until("the link is free", PATIENCE, || match lan.hosts[1].run("ss -Htn state established | awk '$2 > 4096'") {
-            queues if queues.is_empty() => Ok(()),
-            queues => Err(queues),
-        });
-        limit_uploads("2mbit");
-    });
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_command_with_a_grant_says_what_it_waits_for_and_the_advice_works() {
-    let mut lan = pair(["sleep 0.5", "sleep 3600"]);
-    let batch = format!("{BATCH} --allow-network -- work {{}}");
-    for line in ["rc-node map --allow-network 'work {}' *.in", &batch, "python3 calls.py network"] {
-        let (laptop, barn) = (&lan.hosts[0], &mut lan.devices[1]);
-        laptop.write("said", "");
-        std::thread::scope(|scope| {
-            scope.spawn(|| run_job(laptop, &format!("{line} 2> ../said")));
-            let (said, _) = until("a notice", PATIENCE, || match laptop.run("cat said") {
-                said if said.contains("stop the node on barn") => Ok(said),
-                said => Err(said),
-            });
-            assert!(said.contains("waits for barn, which has run it for") && said.contains("network_access"), "{said}");
-            barn.signal("TERM");
-        });
-        barn.kill();
-        barn.start();
-        lan.all_see_all();
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
     let mut lan = pair([HOLD, ""]);
@@ -155,4 +104,64 @@ fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
         lan.all_see_all();
     }
     assert_eq!(lan.hosts[0].run("rc-node batch ls -o id").lines().count(), 3, "none was submitted twice");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn an_idle_slot_takes_over_from_a_throttled_device() {
+        all_clients_take_over(&pair([&format!("{HOLD}; sleep 1"), "sleep 3600"]), || {});
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn an_idle_slot_takes_over_results_that_do_not_get_home() {
+        let lan = pair([&format!("{HOLD}; sleep 1"), "head -c 30M /dev/urandom > $1.out; exit"]);
+        let limit_uploads = |rate: &str| {
+            ip(&format!(
+                "netns exec {} tc qdisc replace dev eth0 root tbf rate {rate} burst 16kb latency 50ms",
+                lan.net.host(1)
+            ));
+        };
+
+        // Behind the results of the last job, the device would get no inputs, and its commands would never start.
+        all_clients_take_over(&lan, || {
+            limit_uploads("1gbit");
+            until("the link is free", PATIENCE, || {
+                match lan.hosts[1].run("ss -Htn state established | awk '$2 > 4096'") {
+                    queues if queues.is_empty() => Ok(()),
+                    queues => Err(queues),
+                }
+            });
+            limit_uploads("2mbit");
+        });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_command_with_a_grant_says_what_it_waits_for_and_the_advice_works() {
+        let mut lan = pair(["sleep 0.5", "sleep 3600"]);
+        let batch = format!("{BATCH} --allow-network -- work {{}}");
+        for line in ["rc-node map --allow-network 'work {}' *.in", &batch, "python3 calls.py network"] {
+            let (laptop, barn) = (&lan.hosts[0], &mut lan.devices[1]);
+            laptop.write("said", "");
+            std::thread::scope(|scope| {
+                scope.spawn(|| run_job(laptop, &format!("{line} 2> ../said")));
+                let (said, _) = until("a notice", PATIENCE, || match laptop.run("cat said") {
+                    said if said.contains("stop the node on barn") => Ok(said),
+                    said => Err(said),
+                });
+                assert!(
+                    said.contains("waits for barn, which has run it for") && said.contains("network_access"),
+                    "{said}"
+                );
+                barn.signal("TERM");
+            });
+            barn.kill();
+            barn.start();
+            lan.all_see_all();
+        }
+    }
 }

@@ -9,36 +9,6 @@ const SOLVE: &str = "set -e; . ./.env; name=${1##*/}
 cat $TABLE $1 | gzip | gzip -d | cksum > out/$name; echo $name >> log; mv $1 done/";
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
-    let mut lan = Lan::with_fuse(3);
-    lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
-    lan.net.shape(2, Link { mbit: Some(8), ..Link::default() });
-    let laptop = &lan.hosts[0];
-    laptop.run("mkdir p; cd p; head -c 3000000 /dev/urandom | split -b 10000 -a 3 -d");
-    let received = |host: usize, line: &str| {
-        let before = lan.hosts[host].traffic().received;
-        let said = laptop.run(&format!("cd p; {line} 2>&1"));
-        (lan.hosts[host].traffic().received - before, said)
-    };
-
-    let map = "rc-node map --here --only-device cellar 'cat x* | cksum > {}.sum' ::: 1 2 3 4";
-    let [first, edited] = ["true", "echo more >> x150"].map(|edit| received(2, &format!("{edit}; {map}")).0);
-    assert!((3_000_000..4_500_000).contains(&first) && edited < 700_000, "{first} {edited}");
-    assert_eq!(laptop.run("cat p/4.sum"), laptop.run("cat p/x* | cksum"));
-
-    let map = "rc-node map --name big --here 'sleep 0.1; :' ::: $(seq 24) && rc-node show big";
-    let (bytes, said) = received(2, &format!("head -c 40M /dev/urandom > big; {map}"));
-    // Devices with the same reason share a line.
-    let mut too_far = said.lines().filter_map(|line| line.split_once(" could not help: it would fetch"));
-    assert!(bytes < 2_000_000 && too_far.any(|(names, _)| names.contains("cellar")), "{bytes} {said}");
-
-    lan.hosts[1..].iter().for_each(|host| host.hide("tac"));
-    let (_, said) = received(1, "rc-node map 'sleep 0.2; tac {} > /dev/null' x00* x01*");
-    assert!(said.contains("cannot find `tac`") && said.contains("this shell, use --with local)"), "{said}");
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_job_in_a_folder_survives_killed_programs_a_pulled_link_and_a_full_disk() {
     let mut lan = Lan::new(3, Family::Both);
@@ -88,5 +58,39 @@ fn a_program_travels_if_the_chosen_devices_lack_it() {
     for flag in [format!("--only-device {other}"), format!("--exclude-device {own}"), String::new()] {
         let said = lan.hosts[0].run(&format!("mkdir -p p; cd p; rc-node exec --here {flag} -- report 2>&1"));
         assert_eq!(said.contains("local:report is added"), !flag.is_empty(), "{said}");
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
+        let mut lan = Lan::with_fuse(3);
+        lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
+        lan.net.shape(2, Link { mbit: Some(8), ..Link::default() });
+        let laptop = &lan.hosts[0];
+        laptop.run("mkdir p; cd p; head -c 3000000 /dev/urandom | split -b 10000 -a 3 -d");
+        let received = |host: usize, line: &str| {
+            let before = lan.hosts[host].traffic().received;
+            let said = laptop.run(&format!("cd p; {line} 2>&1"));
+            (lan.hosts[host].traffic().received - before, said)
+        };
+
+        let map = "rc-node map --here --only-device cellar 'cat x* | cksum > {}.sum' ::: 1 2 3 4";
+        let [first, edited] = ["true", "echo more >> x150"].map(|edit| received(2, &format!("{edit}; {map}")).0);
+        assert!((3_000_000..4_500_000).contains(&first) && edited < 700_000, "{first} {edited}");
+        assert_eq!(laptop.run("cat p/4.sum"), laptop.run("cat p/x* | cksum"));
+
+        let map = "rc-node map --name big --here 'sleep 0.1; :' ::: $(seq 24) && rc-node show big";
+        let (bytes, said) = received(2, &format!("head -c 40M /dev/urandom > big; {map}"));
+        // Devices with the same reason share a line.
+        let mut too_far = said.lines().filter_map(|line| line.split_once(" could not help: it would fetch"));
+        assert!(bytes < 2_000_000 && too_far.any(|(names, _)| names.contains("cellar")), "{bytes} {said}");
+
+        lan.hosts[1..].iter().for_each(|host| host.hide("tac"));
+        let (_, said) = received(1, "rc-node map 'sleep 0.2; tac {} > /dev/null' x00* x01*");
+        assert!(said.contains("cannot find `tac`") && said.contains("this shell, use --with local)"), "{said}");
     }
 }

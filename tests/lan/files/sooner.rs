@@ -16,35 +16,6 @@ fn make_files(count: u32, size: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_log_travels_compressed_and_the_inputs_of_ended_tasks_not_at_all() {
-    let lan = slow_pair(2);
-    let laptop = &lan.hosts[0];
-    let sent_kb = |line: &str| {
-        let before = laptop.traffic().sent;
-        laptop.run(line);
-        (laptop.traffic().sent - before) / 1_000
-    };
-
-    laptop.run("yes 'GET /shop/item HTTP/1.1 200' | head -c 8M > log");
-    let kb = sent_kb("rc-node exec --exclude-device attic --in log -- sha1sum log | sha1sum -c");
-    assert!(kb < 1_500, "{kb} kB");
-    let explained = laptop.run("echo >> log && rc-node exec --in log -- true && rc-node explain last");
-    assert!(explained.contains("would fetch 983"), "{explained}");
-
-    laptop.run(&make_files(8, "4M"));
-    let kb = sent_kb(&format!("{BATCH} -- sh -c 'sha1sum $0 > $0.out' {{}} && sha1sum -c $(seq -f %g.in.out 8)"));
-    assert!(kb < 12_000, "{kb} kB");
-
-    // Ctrl-C comes before the id.
-    laptop.run(&format!(
-        "{BATCH} -- sh -c 'sleep 600' 2> said &
-        timeout 60 sh -c 'until rc-node ps --status running | grep -q attic; do sleep 0.2; done' && kill $! && ! grep batch said &&
-        timeout 60 rc-node batch show last --wait -o json | grep '\"cancelled\": 8'"
-    ));
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_batch_that_has_started_early_outlives_its_device_once_its_id_is_printed() {
     let mut lan = slow_pair(8);
@@ -76,4 +47,37 @@ fn a_command_that_has_used_a_service_is_not_repeated_to_save_a_transfer() {
     let line = "curl -s http://db:8000/file{} >/dev/null; sleep 1; head -c 2000000 /dev/urandom > {}.out";
     host.run(&format!("rc-node map --connect db '{line}' ::: $(seq 5)"));
     assert_eq!(host.run("sleep 1; rc-node serve logs db 2>&1 | grep -c 'GET /file'"), "5");
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_log_travels_compressed_and_the_inputs_of_ended_tasks_not_at_all() {
+        let lan = slow_pair(2);
+        let laptop = &lan.hosts[0];
+        let sent_kb = |line: &str| {
+            let before = laptop.traffic().sent;
+            laptop.run(line);
+            (laptop.traffic().sent - before) / 1_000
+        };
+
+        laptop.run("yes 'GET /shop/item HTTP/1.1 200' | head -c 8M > log");
+        let kb = sent_kb("rc-node exec --exclude-device attic --in log -- sha1sum log | sha1sum -c");
+        assert!(kb < 1_500, "{kb} kB");
+        let explained = laptop.run("echo >> log && rc-node exec --in log -- true && rc-node explain last");
+        assert!(explained.contains("would fetch 983"), "{explained}");
+
+        laptop.run(&make_files(8, "4M"));
+        let kb = sent_kb(&format!("{BATCH} -- sh -c 'sha1sum $0 > $0.out' {{}} && sha1sum -c $(seq -f %g.in.out 8)"));
+        assert!(kb < 12_000, "{kb} kB");
+
+        // Ctrl-C comes before the id.
+        laptop.run(&format!(
+        "{BATCH} -- sh -c 'sleep 600' 2> said &
+        timeout 60 sh -c 'until rc-node ps --status running | grep -q attic; do sleep 0.2; done' && kill $! && ! grep batch said &&
+        timeout 60 rc-node batch show last --wait -o json | grep '\"cancelled\": 8'"
+    ));
+    }
 }

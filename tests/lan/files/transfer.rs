@@ -109,111 +109,6 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
-    let mut lan = Lan::new(3, Family::Both);
-    start(&mut lan, 1);
-    slow(&mut lan, 4);
-    let id = count_bytes(&lan, 20_000_000);
-    until_detail(&lan, &id, "fetching its data");
-    lan.net.link_down(ATTIC);
-    let waits = "waits for its data, which no online device has; offline: attic";
-    until_detail(&lan, &id, waits);
-    for line in [format!("show {id}"), format!("explain {id}"), "ps".to_owned(), format!("wait {id} --timeout 1s")] {
-        until(&line, PATIENCE, || {
-            let said = lan.hosts[2].say(&format!("rc-node {line} 2>&1"));
-            if said.out.contains(waits) { Ok(()) } else { Err(said.out) }
-        });
-    }
-    assert_eq!(lan.hosts[BARN].run("rc-node exec --only-device barn -- echo free"), "free", "its only slot");
-    lan.net.shape(ATTIC, Link::default());
-    lan.net.link_up(ATTIC);
-    let result = lan.devices[BARN].result(&id, PATIENCE);
-    assert_eq!((&result["result"]["stdout"], &result["attempt"]), (&json!("20000000 film\n"), &json!(1)), "{result:#}");
-
-    slow(&mut lan, 4);
-    let id = count_bytes(&lan, 20_000_000);
-    until_detail(&lan, &id, "fetching its data");
-    lan.devices[ATTIC].kill();
-    until_detail(&lan, &id, waits);
-    lan.hosts[BARN].run("rc-node peers forget attic");
-    let result = lan.devices[BARN].result(&id, PATIENCE);
-    let message = result["error"]["message"].as_str().unwrap_or_default();
-    assert!(result["status"] == "failed" && message.contains("no member of the cluster has blob"), "{result:#}");
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn every_transfer_goes_on_where_it_was_after_a_dropout() {
-    const BYTES: u64 = 3_000_000;
-    let mut lan = Lan::new(2, Family::Both);
-    start(&mut lan, 2);
-    let new = |name: &str| format!("head -c {BYTES} /dev/urandom > {name}");
-    let hash = lan.hosts[BARN].run(&format!("{}; rc-node blob put read", new("read")));
-    slow(&mut lan, 4);
-    let (attic, before) = (&lan.hosts[ATTIC], lan.hosts[ATTIC].traffic());
-    // From `attic` come an input and the copy of another one, to it a blob and the file of a result.
-    let id = count_bytes(&lan, BYTES as usize);
-    let copied = attic.run(&format!("{}; rc-node blob put copied", new("copied")));
-    let submit = || {
-        attic.run("rc-node submit command -p command=true --in copied --only-device attic");
-        lan.hosts[BARN].run("rc-node blob ls -o json")
-    };
-    let lines = [
-        format!("rc-node blob get {} -f read", &hash[..64]),
-        format!("rc-node exec --only-device barn --max-retries 0 --out made -- sh -c '{}; echo done'", new("made")),
-    ];
-    let (stored, said) = std::thread::scope(|scope| {
-        let submit = scope.spawn(submit);
-        let running = lines.each_ref().map(|line| scope.spawn(|| attic.run(line)));
-        until("the transfers are under way", PATIENCE, || {
-            let now = attic.traffic();
-            let least = (now.sent - before.sent).min(now.received - before.received);
-            if least > BYTES { Ok(()) } else { Err(format!("{now:?}")) }
-        });
-        lan.net.link_down(ATTIC);
-        until("the connection is given up", PATIENCE, || {
-            let logs = lan.devices.iter().map(|device| device.log());
-            logs.into_iter().try_for_each(|log| if log.contains("does not answer") { Ok(()) } else { Err(log) })
-        });
-        lan.net.link_up(ATTIC);
-        (submit.join().expect("it succeeds"), running.map(|thread| thread.join().expect("it succeeds")))
-    });
-    assert!(stored.contains(&copied[..64]), "the reply came before the copy: {stored}");
-    assert_eq!(said[1], "done");
-    assert_eq!(attic.run("cat read made | wc -c"), (2 * BYTES).to_string());
-    let result = lan.devices[ATTIC].result(&id, PATIENCE);
-    assert_eq!(result["result"]["stdout"], format!("{BYTES} film\n"), "{result:#}");
-    let shown = lan.devices[ATTIC].show(&id).expect("it is there");
-    assert!(attempts(&shown).iter().all(|attempt| attempt["attempt"] == 1), "{shown:#}");
-    // Starting again would take half as much again; headers and the groups under way take less.
-    let now = attic.traffic();
-    let bytes = [now.sent - before.sent, now.received - before.received];
-    assert!(bytes.iter().all(|bytes| *bytes < 2 * BYTES * 14 / 10), "{bytes:?}");
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
-    const BYTES: u64 = 6_000_000;
-    let mut lan = Lan::new(2, Family::Both);
-    start(&mut lan, 1);
-    lan.net.shape(ATTIC, Link { delay_ms: 20, mbit: Some(4), ..Link::default() });
-    let hash = lan.hosts[ATTIC].run(&format!("head -c {BYTES} /dev/urandom > film; rc-node blob put film"));
-    let before = lan.hosts[BARN].traffic().received;
-    let arrived = || lan.hosts[BARN].traffic().received - before;
-    std::thread::scope(|scope| {
-        scope.spawn(|| lan.hosts[BARN].run(&format!("rc-node blob get {} -f film", &hash[..64])));
-        until("the transfer is under way", PATIENCE, || if arrived() > 500_000 { Ok(()) } else { Err(String::new()) });
-        assert_eq!(lan.hosts[ATTIC].run("rc-node exec --only-device barn -- echo passed"), "passed");
-        assert!(arrived() < BYTES, "the task has waited for the transfer");
-    });
-    for log in lan.devices.iter().map(|device| device.log()) {
-        assert!(!log.contains("does not answer"), "{log}");
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
     let mut lan = Lan::new(3, Family::Both);
@@ -227,5 +122,127 @@ fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
         let said = attic.say("rc-node map 'sleep 0.1; wc -c < {}' *.in");
         assert!(said.code == 0 && !said.err.contains("does not answer"), "{said:?}");
         assert_eq!(said.out.lines().count(), count);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_task_waits_for_data_that_is_away_and_fails_when_it_is_gone_for_good() {
+        let mut lan = Lan::new(3, Family::Both);
+        start(&mut lan, 1);
+        slow(&mut lan, 4);
+        let id = count_bytes(&lan, 20_000_000);
+        until_detail(&lan, &id, "fetching its data");
+        lan.net.link_down(ATTIC);
+        let waits = "waits for its data, which no online device has; offline: attic";
+        until_detail(&lan, &id, waits);
+        for line in [format!("show {id}"), format!("explain {id}"), "ps".to_owned(), format!("wait {id} --timeout 1s")]
+        {
+            until(&line, PATIENCE, || {
+                let said = lan.hosts[2].say(&format!("rc-node {line} 2>&1"));
+                if said.out.contains(waits) { Ok(()) } else { Err(said.out) }
+            });
+        }
+        assert_eq!(lan.hosts[BARN].run("rc-node exec --only-device barn -- echo free"), "free", "its only slot");
+        lan.net.shape(ATTIC, Link::default());
+        lan.net.link_up(ATTIC);
+        let result = lan.devices[BARN].result(&id, PATIENCE);
+        assert_eq!(
+            (&result["result"]["stdout"], &result["attempt"]),
+            (&json!("20000000 film\n"), &json!(1)),
+            "{result:#}"
+        );
+
+        slow(&mut lan, 4);
+        let id = count_bytes(&lan, 20_000_000);
+        until_detail(&lan, &id, "fetching its data");
+        lan.devices[ATTIC].kill();
+        until_detail(&lan, &id, waits);
+        lan.hosts[BARN].run("rc-node peers forget attic");
+        let result = lan.devices[BARN].result(&id, PATIENCE);
+        let message = result["error"]["message"].as_str().unwrap_or_default();
+        assert!(result["status"] == "failed" && message.contains("no member of the cluster has blob"), "{result:#}");
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn every_transfer_goes_on_where_it_was_after_a_dropout() {
+        const BYTES: u64 = 3_000_000;
+        let mut lan = Lan::new(2, Family::Both);
+        start(&mut lan, 2);
+        let new = |name: &str| format!("head -c {BYTES} /dev/urandom > {name}");
+        let hash = lan.hosts[BARN].run(&format!("{}; rc-node blob put read", new("read")));
+        slow(&mut lan, 4);
+        let (attic, before) = (&lan.hosts[ATTIC], lan.hosts[ATTIC].traffic());
+        // From `attic` come an input and the copy of another one, to it a blob and the file of a result.
+        let id = count_bytes(&lan, BYTES as usize);
+        let copied = attic.run(&format!("{}; rc-node blob put copied", new("copied")));
+        let submit = || {
+            attic.run("rc-node submit command -p command=true --in copied --only-device attic");
+            lan.hosts[BARN].run("rc-node blob ls -o json")
+        };
+        let lines = [
+            format!("rc-node blob get {} -f read", &hash[..64]),
+            format!("rc-node exec --only-device barn --max-retries 0 --out made -- sh -c '{}; echo done'", new("made")),
+        ];
+        let (stored, said) = std::thread::scope(|scope| {
+            let submit = scope.spawn(submit);
+            let running = lines.each_ref().map(|line| scope.spawn(|| attic.run(line)));
+            until("the transfers are under way", PATIENCE, || {
+                let now = attic.traffic();
+                let least = (now.sent - before.sent).min(now.received - before.received);
+                if least > BYTES { Ok(()) } else { Err(format!("{now:?}")) }
+            });
+            lan.net.link_down(ATTIC);
+            until("the connection is given up", PATIENCE, || {
+                let logs = lan.devices.iter().map(|device| device.log());
+                logs.into_iter().try_for_each(|log| if log.contains("does not answer") { Ok(()) } else { Err(log) })
+            });
+            lan.net.link_up(ATTIC);
+            (submit.join().expect("it succeeds"), running.map(|thread| thread.join().expect("it succeeds")))
+        });
+        assert!(stored.contains(&copied[..64]), "the reply came before the copy: {stored}");
+        assert_eq!(said[1], "done");
+        assert_eq!(attic.run("cat read made | wc -c"), (2 * BYTES).to_string());
+        let result = lan.devices[ATTIC].result(&id, PATIENCE);
+        assert_eq!(result["result"]["stdout"], format!("{BYTES} film\n"), "{result:#}");
+        let shown = lan.devices[ATTIC].show(&id).expect("it is there");
+        assert!(attempts(&shown).iter().all(|attempt| attempt["attempt"] == 1), "{shown:#}");
+        // Starting again would take half as much again; headers and the groups under way take less.
+        let now = attic.traffic();
+        let bytes = [now.sent - before.sent, now.received - before.received];
+        assert!(bytes.iter().all(|bytes| *bytes < 2 * BYTES * 14 / 10), "{bytes:?}");
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
+        const BYTES: u64 = 6_000_000;
+        let mut lan = Lan::new(2, Family::Both);
+        start(&mut lan, 1);
+        lan.net.shape(ATTIC, Link { delay_ms: 20, mbit: Some(4), ..Link::default() });
+        let hash = lan.hosts[ATTIC].run(&format!("head -c {BYTES} /dev/urandom > film; rc-node blob put film"));
+        let before = lan.hosts[BARN].traffic().received;
+        let arrived = || lan.hosts[BARN].traffic().received - before;
+        std::thread::scope(|scope| {
+            scope.spawn(|| lan.hosts[BARN].run(&format!("rc-node blob get {} -f film", &hash[..64])));
+            until(
+                "the transfer is under way",
+                PATIENCE,
+                || if arrived() > 500_000 { Ok(()) } else { Err(String::new()) },
+            );
+            assert_eq!(lan.hosts[ATTIC].run("rc-node exec --only-device barn -- echo passed"), "passed");
+            assert!(arrived() < BYTES, "the task has waited for the transfer");
+        });
+        for log in lan.devices.iter().map(|device| device.log()) {
+            assert!(!log.contains("does not answer"), "{log}");
+        }
     }
 }

@@ -96,28 +96,6 @@ fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
-    let lan = Lan::cluster(2, &["--allow", "command"]);
-    let (host, other) = (&lan.hosts[0], &lan.hosts[1]);
-    host.run(
-        "mkdir -p p/fixed; cd p; head -c 6000000 /dev/urandom | split -b 2000 -a 4 -d; touch fixed/a; chmod 555 fixed",
-    );
-    let received = |edit: &str| {
-        let (sum, before) = (host.run(&format!("cd p; {edit}; cat x* | cksum")), other.traffic().received);
-        assert_eq!(host.run("cd p; rc-node exec --only-device barn --in . -- sh -c 'cat x* | cksum'"), sum);
-        other.traffic().received - before
-    };
-    let [first, same, edited, added] = ["true", "true", "echo more >> x1500", "echo new > x0100a"].map(received);
-    assert!(first > 6_000_000 && same < 100_000, "{first} {same}");
-    assert!(edited < 600_000 && added < 600_000, "{edited} {added}");
-    for name in ["x0007", "fixed"] {
-        let said = host.say(&format!("chmod 0 p/{name}; rc-node exec --in p -- true"));
-        assert!(said.code == 2 && said.err.contains(&format!("cannot read p/{name}\n")), "{said:?}");
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_job_stops_at_a_full_or_missing_disk() {
     let flags = ["--allow", "command,read_files,write_files", "--allowed-path", "/home/user"];
@@ -147,44 +125,74 @@ fn a_job_stops_at_a_full_or_missing_disk() {
     assert!(host.say("rc-node wait last; rc-node result last --out .").err.contains("usb is not mounted"));
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
-    rc_rig::needs!(Python);
-    let lan = Lan::cluster(3, &["--allow", "command", "--max-concurrent-tasks", "1"]);
-    lan.hosts[2].hide("tac");
-    lan.hosts[2].run_as_root("find /usr/lib /usr/local/lib -maxdepth 2 -name quopri.py -delete");
-    let laptop = &lan.hosts[0];
-    laptop.run(
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
+        let lan = Lan::cluster(2, &["--allow", "command"]);
+        let (host, other) = (&lan.hosts[0], &lan.hosts[1]);
+        host.run(
+        "mkdir -p p/fixed; cd p; head -c 6000000 /dev/urandom | split -b 2000 -a 4 -d; touch fixed/a; chmod 555 fixed",
+    );
+        let received = |edit: &str| {
+            let (sum, before) = (host.run(&format!("cd p; {edit}; cat x* | cksum")), other.traffic().received);
+            assert_eq!(host.run("cd p; rc-node exec --only-device barn --in . -- sh -c 'cat x* | cksum'"), sum);
+            other.traffic().received - before
+        };
+        let [first, same, edited, added] = ["true", "true", "echo more >> x1500", "echo new > x0100a"].map(received);
+        assert!(first > 6_000_000 && same < 100_000, "{first} {same}");
+        assert!(edited < 600_000 && added < 600_000, "{edited} {added}");
+        for name in ["x0007", "fixed"] {
+            let said = host.say(&format!("chmod 0 p/{name}; rc-node exec --in p -- true"));
+            assert!(said.code == 2 && said.err.contains(&format!("cannot read p/{name}\n")), "{said:?}");
+        }
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_missing_program_spoils_no_file_although_its_errors_are_redirected() {
+        rc_rig::needs!(Python);
+        let lan = Lan::cluster(3, &["--allow", "command", "--max-concurrent-tasks", "1"]);
+        lan.hosts[2].hide("tac");
+        lan.hosts[2].run_as_root("find /usr/lib /usr/local/lib -maxdepth 2 -name quopri.py -delete");
+        let laptop = &lan.hosts[0];
+        laptop.run(
         r#"echo 'tac $1 | cat' >loud; printf '#!/bin/sh\nf() { tac $1; }\nf $1 2>&- | cat\n' >quiet; chmod +x quiet"#,
     );
-    laptop.run(r#"echo 'BEGIN { system("tac " f) }' >calls"#);
-    let reverses_all = |flags: &str, line: &str| {
-        laptop.run("for n in $(seq 8); do seq 2 >$n.txt; done");
-        laptop.run(&format!("rc-node map {flags} 'sleep 0.2; {line}; mv {{}}.new {{}}' *.txt"));
-        assert_eq!(laptop.run("cat *.txt"), ["2\n1"; 8].join("\n"), "{line}");
-    };
+        laptop.run(r#"echo 'BEGIN { system("tac " f) }' >calls"#);
+        let reverses_all = |flags: &str, line: &str| {
+            laptop.run("for n in $(seq 8); do seq 2 >$n.txt; done");
+            laptop.run(&format!("rc-node map {flags} 'sleep 0.2; {line}; mv {{}}.new {{}}' *.txt"));
+            assert_eq!(laptop.run("cat *.txt"), ["2\n1"; 8].join("\n"), "{line}");
+        };
 
-    for line in [
-        "tac {} >{}.new 2>/dev/null",
-        "tac {} 2>&1 | cat >{}.new",
-        "(tac {} 2>/dev/null || echo bad) >{}.new",
-        "nowhere 2>/dev/null; sort -r {} >{}.new",
-        "sh loud {} >{}.new 2>/dev/null",
-        "./quiet {} >{}.new",
-        "echo {} | xargs tac | cat >{}.new",
-        "python3 -c \"import quopri; print(2); print(1)\" >{}.new || exit",
-        "awk -v f={} -f calls >{}.new",
-    ] {
-        reverses_all("", line);
+        for line in [
+            "tac {} >{}.new 2>/dev/null",
+            "tac {} 2>&1 | cat >{}.new",
+            "(tac {} 2>/dev/null || echo bad) >{}.new",
+            "nowhere 2>/dev/null; sort -r {} >{}.new",
+            "sh loud {} >{}.new 2>/dev/null",
+            "./quiet {} >{}.new",
+            "echo {} | xargs tac | cat >{}.new",
+            "python3 -c \"import quopri; print(2); print(1)\" >{}.new || exit",
+            "awk -v f={} -f calls >{}.new",
+        ] {
+            reverses_all("", line);
+        }
+
+        // The submitter takes no part.
+        reverses_all(&format!("--exclude-device {}", NAMES[0]), "./quiet {} >{}.new");
+        let single = format!("rc-node exec --exclude-device {} --in quiet --in 1.txt -- ./quiet 1.txt", NAMES[0]);
+        assert_eq!(laptop.run(&format!("for n in 1 2 3 4; do {single} | xargs & done; wait")), ["1 2"; 4].join("\n"));
+
+        // A program that no device has, or that is only named, keeps no device out.
+        let line = "sleep 1; nowhere 2>/dev/null; true || tac </dev/null; echo $RC_DEVICE; : {}";
+        assert!(laptop.run(&format!("rc-node map '{line}' ::: $(seq 9)")).contains(NAMES[2]));
     }
-
-    // The submitter takes no part.
-    reverses_all(&format!("--exclude-device {}", NAMES[0]), "./quiet {} >{}.new");
-    let single = format!("rc-node exec --exclude-device {} --in quiet --in 1.txt -- ./quiet 1.txt", NAMES[0]);
-    assert_eq!(laptop.run(&format!("for n in 1 2 3 4; do {single} | xargs & done; wait")), ["1 2"; 4].join("\n"));
-
-    // A program that no device has, or that is only named, keeps no device out.
-    let line = "sleep 1; nowhere 2>/dev/null; true || tac </dev/null; echo $RC_DEVICE; : {}";
-    assert!(laptop.run(&format!("rc-node map '{line}' ::: $(seq 9)")).contains(NAMES[2]));
 }

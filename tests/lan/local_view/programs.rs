@@ -16,30 +16,6 @@ fn compare(laptop: &Host, folder: &str, setup: &str, line: &str) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, and common programs; slow"]
-fn a_worker_without_the_programs_gives_the_result_of_the_shell() {
-    rc_rig::needs!(Python, Program("gcc"), Program("git"), Program("convert"), Program("ffmpeg"));
-    let lan = household(2);
-    let laptop = &lan.hosts[LAPTOP];
-
-    let source = r#"printf '#include <stdio.h>\nint main(void) { puts(VERSION); }\n' >a.c
-        printf 'a: a.c\n\t@cc -DVERSION=\\"$(shell git describe --tags)\\" -o a a.c\n' >Makefile
-        git init -q; git add .; git -c user.name=a -c user.email=a@example.org commit -qm a; git tag v1.2"#;
-    compare(laptop, "build", source, "make; ./a");
-    compare(laptop, "modules", "", "perl -MJSON::PP -MDigest::MD5=md5_hex -e 'print encode_json([md5_hex(1)])'");
-    compare(laptop, "fonts", "", "convert -size 99x30 -font DejaVu-Sans label:Hello ppm:a.ppm");
-    compare(laptop, "film", "", "ffmpeg -v error -f lavfi -i testsrc=d=1:s=64x48 -bitexact a.avi");
-
-    // The folder travels without its virtual environment.
-    let environment = "/usr/bin/python3 -m venv --without-pip .venv; . .venv/bin/activate
-        echo 'import decimal; HALF = decimal.Decimal(1) / 2' >$(echo .venv/lib/*/site-packages)/half.py";
-    compare(laptop, "science", environment, "python -Bc 'import half, sys; print(half.HALF, sys.prefix)'");
-    compare(laptop, "missing", "", "nowhere | cat; echo $?");
-    compare(laptop, "linked", "mkdir -p ../shared; ln -s ../shared", "greet | tee shared/greeting");
-    compare(laptop, "shell", "export COLOUR='dark red' LC_ALL=C", "greet $COLOUR ~ $PWD $PATH $LC_ALL $LANG");
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn the_system_of_the_worker_does_not_show_through() {
     let lan = household(2);
@@ -153,4 +129,32 @@ fn the_agent_of_another_device_submits_commands_with_the_view() {
     let map = format!("rc-node map {ON_WORKER} 'greet agent >{{}}.out' barn:/home/user/share/a");
     prints_soon(&lan.hosts[LAPTOP], &typed(&format!("{map}; echo mapped")), "mapped");
     assert_eq!(lan.hosts[WORKER].run("cat share/a.out"), "hello agent");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, and common programs"]
+    fn a_worker_without_the_programs_gives_the_result_of_the_shell() {
+        rc_rig::needs!(Python, Program("gcc"), Program("git"), Program("convert"), Program("ffmpeg"));
+        let lan = household(2);
+        let laptop = &lan.hosts[LAPTOP];
+
+        let source = r#"printf '#include <stdio.h>\nint main(void) { puts(VERSION); }\n' >a.c
+        printf 'a: a.c\n\t@cc -DVERSION=\\"$(shell git describe --tags)\\" -o a a.c\n' >Makefile
+        git init -q; git add .; git -c user.name=a -c user.email=a@example.org commit -qm a; git tag v1.2"#;
+        compare(laptop, "build", source, "make; ./a");
+        compare(laptop, "modules", "", "perl -MJSON::PP -MDigest::MD5=md5_hex -e 'print encode_json([md5_hex(1)])'");
+        compare(laptop, "fonts", "", "convert -size 99x30 -font DejaVu-Sans label:Hello ppm:a.ppm");
+        compare(laptop, "film", "", "ffmpeg -v error -f lavfi -i testsrc=d=1:s=64x48 -bitexact a.avi");
+
+        // The folder travels without its virtual environment.
+        let environment = "/usr/bin/python3 -m venv --without-pip .venv; . .venv/bin/activate
+        echo 'import decimal; HALF = decimal.Decimal(1) / 2' >$(echo .venv/lib/*/site-packages)/half.py";
+        compare(laptop, "science", environment, "python -Bc 'import half, sys; print(half.HALF, sys.prefix)'");
+        compare(laptop, "missing", "", "nowhere | cat; echo $?");
+        compare(laptop, "linked", "mkdir -p ../shared; ln -s ../shared", "greet | tee shared/greeting");
+        compare(laptop, "shell", "export COLOUR='dark red' LC_ALL=C", "greet $COLOUR ~ $PWD $PATH $LC_ALL $LANG");
+    }
 }

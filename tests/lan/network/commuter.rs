@@ -54,90 +54,6 @@ fn wait_until_stored(lan: &Lan, host: usize, text: &str) {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
-    let lan = Lan::cluster(3, &FLAGS);
-    for (name, line) in [("short", "true"), ("long", "sleep 300")] {
-        lan.hosts[LAPTOP].run(&format!("rc-node schedule add {name} 'every 10s' --only-device barn -- {line}"));
-    }
-    let runs = |name: &str, status: &str| {
-        let mut runs = rows(&lan, NAS, &["schedule", "history", name]);
-        runs.retain(|run| run["status"] == status);
-        Vec::from_iter(runs.iter().map(|run| run["task_id"].as_str().expect("an id").to_owned()))
-    };
-
-    leave(&lan);
-    let (done, _) = until("four runs", PATIENCE, || {
-        Some(runs("short", "completed")).filter(|it| it.len() > 3).ok_or_else(String::new)
-    });
-    let going = runs("long", "running");
-    come_back(&lan);
-
-    until("two more", PATIENCE, || {
-        (runs("short", "completed").len() > done.len() + 1).then_some(()).ok_or_else(String::new)
-    });
-    for (host, id) in [LAPTOP, NAS].into_iter().flat_map(|host| done.iter().map(move |id| (host, id))) {
-        assert_eq!(lan.devices[host].show(id).unwrap()["status"], "completed");
-    }
-    assert_eq!((going.len(), runs("long", "running")), (1, going));
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
-    let lan = Lan::cluster(3, &FLAGS);
-    lan.hosts[LAPTOP].hide("sleep");
-    lan.hosts[LAPTOP].run("rc-node policy pause");
-    let submit = |seconds| {
-        let id = lan.hosts[NAS].run(&format!(
-            "rc-node exec --detach --max-retries 0 -- sh -c 'test -x /usr/bin/sleep || exit 9; sleep {seconds}'"
-        ));
-        wait_for(&lan, LAPTOP, &format!("rc-node show {id} | grep running"));
-        id
-    };
-    let tasks = [submit(20), submit(100)];
-
-    leave(&lan);
-    lan.hosts[LAPTOP].run("rc-node policy resume");
-    for id in &tasks {
-        assert_eq!(lan.devices[LAPTOP].result(id, PATIENCE)["status"], "failed");
-    }
-    come_back(&lan);
-
-    for (host, id) in [LAPTOP, NAS].into_iter().flat_map(|host| tasks.iter().map(move |id| (host, id))) {
-        wait_for(&lan, host, &format!("rc-node wait {id}"));
-    }
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
-    rc_rig::needs!(Python);
-    let lan = Lan::cluster(3, &FLAGS);
-    let laptop = &lan.hosts[LAPTOP];
-    laptop.write("receiver.py", RECEIVER);
-    laptop.run(
-        "python3 receiver.py && touch ~/told && rc-node notify add http://127.0.0.1:8099/ && rc-node policy pause",
-    );
-    laptop.hide("sleep");
-    let line = "sh -c 'test -x /usr/bin/sleep || exit 9; sleep 600'";
-    let task = lan.hosts[NAS].run(&format!("rc-node exec --detach --name theirs --max-retries 0 -- {line}"));
-    lan.hosts[NAS].run(&format!("rc-node serve add theirs -- {line}"));
-    lan.hosts[NAS].run("rc-node schedule add theirs 'every 10s' --late 5s --only-device barn -- true");
-    wait_for(&lan, LAPTOP, &format!("rc-node show {task} | grep running"));
-
-    leave(&lan);
-    laptop.run("rc-node policy resume");
-    assert_eq!(lan.devices[LAPTOP].result(&task, PATIENCE)["status"], "failed");
-    wait_for(&lan, LAPTOP, "rc-node serve ls | grep failing");
-    laptop.say("rc-node exec --name mine --max-retries 0 -- false");
-
-    wait_for(&lan, LAPTOP, "grep 'mine failed' told");
-    let told = laptop.run("cat told");
-    assert!(!told.contains("theirs"), "{told}");
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn healthy_replicas_stay_where_they_are() {
     let lan = Lan::cluster(3, &FLAGS);
@@ -213,35 +129,6 @@ fn a_change_on_the_laptop_changes_only_what_it_names() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn removed_entries_stay_removed_after_their_records_are_forgotten() {
-    let mut lan = Lan::cluster(3, &[&FLAGS[..], &["--keep-tasks", "1"]].concat());
-    lan.hosts[LAPTOP].write("flow.json", r#"{"tasks":{"a":{"task_type":"echo"}}}"#);
-    lan.hosts[LAPTOP].run(
-        "rc-node serve add gone -- sleep 1d && rc-node schedule add gone @daily -- true && rc-node template add gone flow.json",
-    );
-    wait_until_stored(&lan, PI, "flow_template");
-    lan.devices[PI].kill();
-    lan.hosts[LAPTOP].run("rc-node serve rm gone && rc-node schedule rm gone && rc-node template rm gone");
-
-    // A device remembers what it has purged in its last 64 starts.
-    for _ in 0..68 {
-        lan.devices[LAPTOP].kill();
-        lan.devices[LAPTOP].start();
-        lan.devices[LAPTOP].submit(&["echo", "-p", "message=x", "--ack", "1"]);
-    }
-    wait_for(&lan, LAPTOP, "test $(rc-node ps -o id | wc -l) -le 2");
-    lan.start(&[PI]);
-    lan.all_see_all();
-
-    for (host, kind) in
-        [LAPTOP, PI].into_iter().flat_map(|host| ["serve", "schedule", "template"].map(|kind| (host, kind)))
-    {
-        assert_eq!(rows(&lan, host, &[kind, "ls"]), [] as [Value; 0], "{kind}");
-    }
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn the_last_of_six_devices_knows_every_schedule() {
     let mut lan = Lan::cluster(6, &FLAGS);
@@ -286,4 +173,121 @@ fn the_attempt_that_is_ahead_goes_on_after_a_gap_in_the_wifi() {
     let said = lan.hosts[LAPTOP].say(&format!("rc-node attach {id}"));
     assert_eq!(said.out, "cellar\n", "{said:?}");
     assert!(said.err.contains("attempt on barn") && !said.err.contains("attempt on cellar"), "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn runs_of_a_schedule_complete_and_go_on_whatever_the_laptop_has_seen() {
+        let lan = Lan::cluster(3, &FLAGS);
+        for (name, line) in [("short", "true"), ("long", "sleep 300")] {
+            lan.hosts[LAPTOP].run(&format!("rc-node schedule add {name} 'every 10s' --only-device barn -- {line}"));
+        }
+        let runs = |name: &str, status: &str| {
+            let mut runs = rows(&lan, NAS, &["schedule", "history", name]);
+            runs.retain(|run| run["status"] == status);
+            Vec::from_iter(runs.iter().map(|run| run["task_id"].as_str().expect("an id").to_owned()))
+        };
+
+        leave(&lan);
+        let (done, _) = until("four runs", PATIENCE, || {
+            Some(runs("short", "completed")).filter(|it| it.len() > 3).ok_or_else(String::new)
+        });
+        let going = runs("long", "running");
+        come_back(&lan);
+
+        until("two more", PATIENCE, || {
+            (runs("short", "completed").len() > done.len() + 1).then_some(()).ok_or_else(String::new)
+        });
+        for (host, id) in [LAPTOP, NAS].into_iter().flat_map(|host| done.iter().map(move |id| (host, id))) {
+            assert_eq!(lan.devices[host].show(id).unwrap()["status"], "completed");
+        }
+        assert_eq!((going.len(), runs("long", "running")), (1, going));
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_failure_on_the_laptop_replaces_no_success_and_stops_no_attempt() {
+        let lan = Lan::cluster(3, &FLAGS);
+        lan.hosts[LAPTOP].hide("sleep");
+        lan.hosts[LAPTOP].run("rc-node policy pause");
+        let submit = |seconds| {
+            let id = lan.hosts[NAS].run(&format!(
+                "rc-node exec --detach --max-retries 0 -- sh -c 'test -x /usr/bin/sleep || exit 9; sleep {seconds}'"
+            ));
+            wait_for(&lan, LAPTOP, &format!("rc-node show {id} | grep running"));
+            id
+        };
+        let tasks = [submit(20), submit(100)];
+
+        leave(&lan);
+        lan.hosts[LAPTOP].run("rc-node policy resume");
+        for id in &tasks {
+            assert_eq!(lan.devices[LAPTOP].result(id, PATIENCE)["status"], "failed");
+        }
+        come_back(&lan);
+
+        for (host, id) in [LAPTOP, NAS].into_iter().flat_map(|host| tasks.iter().map(move |id| (host, id))) {
+            wait_for(&lan, host, &format!("rc-node wait {id}"));
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_laptop_that_hears_nobody_reports_only_its_own_failures() {
+        rc_rig::needs!(Python);
+        let lan = Lan::cluster(3, &FLAGS);
+        let laptop = &lan.hosts[LAPTOP];
+        laptop.write("receiver.py", RECEIVER);
+        laptop.run(
+            "python3 receiver.py && touch ~/told && rc-node notify add http://127.0.0.1:8099/ && rc-node policy pause",
+        );
+        laptop.hide("sleep");
+        let line = "sh -c 'test -x /usr/bin/sleep || exit 9; sleep 600'";
+        let task = lan.hosts[NAS].run(&format!("rc-node exec --detach --name theirs --max-retries 0 -- {line}"));
+        lan.hosts[NAS].run(&format!("rc-node serve add theirs -- {line}"));
+        lan.hosts[NAS].run("rc-node schedule add theirs 'every 10s' --late 5s --only-device barn -- true");
+        wait_for(&lan, LAPTOP, &format!("rc-node show {task} | grep running"));
+
+        leave(&lan);
+        laptop.run("rc-node policy resume");
+        assert_eq!(lan.devices[LAPTOP].result(&task, PATIENCE)["status"], "failed");
+        wait_for(&lan, LAPTOP, "rc-node serve ls | grep failing");
+        laptop.say("rc-node exec --name mine --max-retries 0 -- false");
+
+        wait_for(&lan, LAPTOP, "grep 'mine failed' told");
+        let told = laptop.run("cat told");
+        assert!(!told.contains("theirs"), "{told}");
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn removed_entries_stay_removed_after_their_records_are_forgotten() {
+        let mut lan = Lan::cluster(3, &[&FLAGS[..], &["--keep-tasks", "1"]].concat());
+        lan.hosts[LAPTOP].write("flow.json", r#"{"tasks":{"a":{"task_type":"echo"}}}"#);
+        lan.hosts[LAPTOP].run(
+        "rc-node serve add gone -- sleep 1d && rc-node schedule add gone @daily -- true && rc-node template add gone flow.json",
+    );
+        wait_until_stored(&lan, PI, "flow_template");
+        lan.devices[PI].kill();
+        lan.hosts[LAPTOP].run("rc-node serve rm gone && rc-node schedule rm gone && rc-node template rm gone");
+
+        // A device remembers what it has purged in its last 64 starts.
+        for _ in 0..68 {
+            lan.devices[LAPTOP].kill();
+            lan.devices[LAPTOP].start();
+            lan.devices[LAPTOP].submit(&["echo", "-p", "message=x", "--ack", "1"]);
+        }
+        wait_for(&lan, LAPTOP, "test $(rc-node ps -o id | wc -l) -le 2");
+        lan.start(&[PI]);
+        lan.all_see_all();
+
+        for (host, kind) in
+            [LAPTOP, PI].into_iter().flat_map(|host| ["serve", "schedule", "template"].map(|kind| (host, kind)))
+        {
+            assert_eq!(rows(&lan, host, &[kind, "ls"]), [] as [Value; 0], "{kind}");
+        }
+    }
 }

@@ -34,18 +34,6 @@ fn in_time(lan: &mut Lan, what: &str, hosts: &[usize]) {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn devices_with_the_ticket_find_each_other_by_mdns_within_3_s() {
-    let mut lan = Lan::new(3, Family::Both);
-    lan.join(&[0, 1, 2]);
-    in_time(&mut lan, "three at once", &[0, 1, 2]);
-    // A device that starts later is found, too, although the others query less often by then.
-    lan.devices[2].kill();
-    lan.see_each_other(&[0, 1], PATIENCE);
-    in_time(&mut lan, "one more", &[2]);
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn one_address_is_enough_where_there_is_no_mdns() {
     let mut lan = Lan::new(5, Family::Both);
@@ -158,4 +146,20 @@ fn the_ninth_device_leaves_mdns_to_the_others_until_it_invites() {
     lan.devices[9].join(invitation["words"].as_str().expect("three words"));
     lan.start(&[9]);
     lan.all_see_all();
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn devices_with_the_ticket_find_each_other_by_mdns_within_3_s() {
+        let mut lan = Lan::new(3, Family::Both);
+        lan.join(&[0, 1, 2]);
+        in_time(&mut lan, "three at once", &[0, 1, 2]);
+        // A device that starts later is found, too, although the others query less often by then.
+        lan.devices[2].kill();
+        lan.see_each_other(&[0, 1], PATIENCE);
+        in_time(&mut lan, "one more", &[2]);
+    }
 }

@@ -29,76 +29,6 @@ fn runs(epoch: &str) -> bool {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_task_whose_device_lost_its_link_completes_elsewhere_and_stays_so_when_the_link_returns() {
-    let (lan, place) = Lan::with_commands(4);
-    let starts = place.path().join("all/starts");
-    let place = place.path().to_str().expect("a path of ours");
-    // An attempt ends when its host sees a file named `go`. The host that loses its link never gets one.
-    let script = format!(
-        "echo $RC_TASK_EPOCH >> {place}/all/starts; until [ -e {place}/*/go ]; do sleep 0.1; done; echo $RC_TASK_EPOCH"
-    );
-    let payload = json!({ "command": script, "shell": true }).to_string();
-    let files = ["--allow-filesystem", "--required-permissions", "write_files"];
-    let task = ["command", "--payload", &payload, "--exclude-devices", NAMES[0]];
-    let id = lan.devices[0].submit(&[&task[..], &files].concat());
-    let victim = lan.runner(0, &id);
-    until("the command has begun", PATIENCE, || {
-        if begun(&starts).is_empty() { Err("not yet") } else { Ok(()) }.map_err(str::to_owned)
-    });
-    let first = begun(&starts).remove(0);
-    assert!(runs(&first), "it is not seen: {first}");
-    for other in (0..4).filter(|host| *host != victim) {
-        fs::write(Path::new(place).join(NAMES[other]).join("go"), "").expect("room");
-    }
-
-    let pace = lan.pace();
-    lan.net.link_down(victim);
-    let began = Instant::now();
-    let (_, second) = leased_again(&lan, 0, &id, PATIENCE);
-    let (leased, allowed) = (began.elapsed(), pace.allows(SILENT_TIME_MAX));
-    assert_ne!(second, victim);
-    let told = lan.devices[0].result(&id, PATIENCE);
-    let completed = began.elapsed();
-    assert_eq!((&told["status"], &told["device"]), (&"completed".into(), &NAMES[second].into()), "{told:#}");
-
-    lan.net.link_up(victim);
-    let began = Instant::now();
-    let ((), stopped) = until("the stale attempt is stopped", PATIENCE, || {
-        if runs(&first) { Err(format!("{first} lives on")) } else { Ok(()) }
-    });
-    lan.all_see_all();
-    let met = began.elapsed();
-    note(&format!(
-        "link of the holder pulled: leased again after {leased:?}, completed after {completed:?}; \
-         stale attempt gone {stopped:?}, all see all {met:?} after it returned"
-    ));
-    std::thread::sleep(AFTERWARDS);
-    assert!(!runs(&first), "it came back");
-    for device in &lan.devices {
-        let result = device.result(&id, PATIENCE);
-        for field in ["status", "result", "device", "epoch", "attempt", "started_at", "finished_at"] {
-            let history = || device.say(&["history", &id]).out;
-            assert_eq!(
-                result[field],
-                told[field],
-                "{} changed {field}:\n{told:#}\n{result:#}\n{}",
-                device.name,
-                history()
-            );
-        }
-        // The first attempt and the one that counts. Between them there may be one that the victim leased to itself
-        // while it was cut off.
-        let shown = device.show(&id).expect("it is there");
-        assert_eq!(attempts(&shown)[0]["device"], NAMES[victim], "{shown:#}");
-        let completed: Vec<_> = attempts(&shown).iter().filter(|attempt| attempt["outcome"] == "completed").collect();
-        assert!(completed.len() == 1 && completed[0]["epoch"] == told["epoch"], "{shown:#}");
-        assert!(leases_in_history(device, &id).len() >= 2);
-    }
-    assert!(leased <= allowed, "{leased:?}, more than {allowed:?}");
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_device_that_one_other_cannot_hear_loses_nothing() {
     let lan = Lan::cluster(3, &[]);
@@ -149,4 +79,79 @@ fn a_lan_that_loses_a_tenth_of_its_packets_still_works() {
         assert_eq!(lan.devices[0].result(id, PATIENCE)["status"], "completed");
     }
     note(&format!("a tenth of all packets lost: {} tasks in {:?}", ids.len(), began.elapsed()));
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_task_whose_device_lost_its_link_completes_elsewhere_and_stays_so_when_the_link_returns() {
+        let (lan, place) = Lan::with_commands(4);
+        let starts = place.path().join("all/starts");
+        let place = place.path().to_str().expect("a path of ours");
+        // An attempt ends when its host sees a file named `go`. The host that loses its link never gets one.
+        let script = format!(
+            "echo $RC_TASK_EPOCH >> {place}/all/starts; until [ -e {place}/*/go ]; do sleep 0.1; done; echo $RC_TASK_EPOCH"
+        );
+        let payload = json!({ "command": script, "shell": true }).to_string();
+        let files = ["--allow-filesystem", "--required-permissions", "write_files"];
+        let task = ["command", "--payload", &payload, "--exclude-devices", NAMES[0]];
+        let id = lan.devices[0].submit(&[&task[..], &files].concat());
+        let victim = lan.runner(0, &id);
+        until("the command has begun", PATIENCE, || {
+            if begun(&starts).is_empty() { Err("not yet") } else { Ok(()) }.map_err(str::to_owned)
+        });
+        let first = begun(&starts).remove(0);
+        assert!(runs(&first), "it is not seen: {first}");
+        for other in (0..4).filter(|host| *host != victim) {
+            fs::write(Path::new(place).join(NAMES[other]).join("go"), "").expect("room");
+        }
+
+        let pace = lan.pace();
+        lan.net.link_down(victim);
+        let began = Instant::now();
+        let (_, second) = leased_again(&lan, 0, &id, PATIENCE);
+        let (leased, allowed) = (began.elapsed(), pace.allows(SILENT_TIME_MAX));
+        assert_ne!(second, victim);
+        let told = lan.devices[0].result(&id, PATIENCE);
+        let completed = began.elapsed();
+        assert_eq!((&told["status"], &told["device"]), (&"completed".into(), &NAMES[second].into()), "{told:#}");
+
+        lan.net.link_up(victim);
+        let began = Instant::now();
+        let ((), stopped) = until("the stale attempt is stopped", PATIENCE, || {
+            if runs(&first) { Err(format!("{first} lives on")) } else { Ok(()) }
+        });
+        lan.all_see_all();
+        let met = began.elapsed();
+        note(&format!(
+            "link of the holder pulled: leased again after {leased:?}, completed after {completed:?}; \
+         stale attempt gone {stopped:?}, all see all {met:?} after it returned"
+        ));
+        std::thread::sleep(AFTERWARDS);
+        assert!(!runs(&first), "it came back");
+        for device in &lan.devices {
+            let result = device.result(&id, PATIENCE);
+            for field in ["status", "result", "device", "epoch", "attempt", "started_at", "finished_at"] {
+                let history = || device.say(&["history", &id]).out;
+                assert_eq!(
+                    result[field],
+                    told[field],
+                    "{} changed {field}:\n{told:#}\n{result:#}\n{}",
+                    device.name,
+                    history()
+                );
+            }
+            // The first attempt and the one that counts. Between them there may be one that the victim leased to itself
+            // while it was cut off.
+            let shown = device.show(&id).expect("it is there");
+            assert_eq!(attempts(&shown)[0]["device"], NAMES[victim], "{shown:#}");
+            let completed: Vec<_> =
+                attempts(&shown).iter().filter(|attempt| attempt["outcome"] == "completed").collect();
+            assert!(completed.len() == 1 && completed[0]["epoch"] == told["epoch"], "{shown:#}");
+            assert!(leases_in_history(device, &id).len() >= 2);
+        }
+        assert!(leased <= allowed, "{leased:?}, more than {allowed:?}");
+    }
 }

@@ -78,38 +78,6 @@ fn a_transfer_moves_to_a_new_cable_and_back_when_that_is_pulled() {
 }
 
 #[test]
-#[ignore = "needs root and the tools of a LAN; slow"]
-fn a_connection_to_a_service_survives_the_move_to_a_direct_cable() {
-    let home = Home::new();
-    let (segment, cable) = (Segment::open(), Segment::without_multicast());
-    let [nas, laptop] = nas_and_laptop(&home, &segment);
-    must(&nas.node, &add_web(&nas.node, "one", &["--only-device", "laptop"]));
-    ready_on(&nas.node, 1);
-    let forward = OpenForward::on(&nas.node);
-    nas.host.write("client.py", ECHO_CLIENT);
-    let mut client = nas.host.shell(&format!("python3 client.py {}", forward.address));
-    let mut client = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-    let mut input = client.stdin.take().expect("piped");
-    let mut output = BufReader::new(client.stdout.take().expect("piped")).lines();
-    let mut echo = |word: &str| {
-        writeln!(input, "{word}").expect("it reads");
-        assert_eq!(output.next().expect("an answer").expect("text"), word);
-    };
-    echo("before");
-    nas.net.plug(&cable, "eth1", &["10.78.9.1/24"]);
-    laptop.net.plug(&cable, "eth0", &["10.78.9.2/24"]);
-    nas.linked_at("laptop", "/10.78.9.2/");
-    laptop.linked_at("nas", "/10.78.9.1/");
-    echo("after");
-    drop(input);
-    client.wait().expect("a child");
-    until("the connection over Wi-Fi is closed", PATIENCE, || {
-        let open = laptop.net.run("ss -Htn state established src 10.78.1.3");
-        if open.is_empty() { Ok(()) } else { Err(open) }
-    });
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_path_that_drops_large_packets_is_named_and_still_carries_a_file() {
     let home = Home::new();
@@ -135,6 +103,42 @@ fn a_path_that_drops_large_packets_is_named_and_still_carries_a_file() {
             let (said, row) = (device.node.say(&["doctor"]), device.row(other)?);
             let is_named = said.code == 1 && said.out.contains(&format!("the path to {other} drops large packets"));
             if is_named && row["drops_large_packets"] == true { Ok(()) } else { Err(format!("{said:?} {row}")) }
+        });
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_connection_to_a_service_survives_the_move_to_a_direct_cable() {
+        let home = Home::new();
+        let (segment, cable) = (Segment::open(), Segment::without_multicast());
+        let [nas, laptop] = nas_and_laptop(&home, &segment);
+        must(&nas.node, &add_web(&nas.node, "one", &["--only-device", "laptop"]));
+        ready_on(&nas.node, 1);
+        let forward = OpenForward::on(&nas.node);
+        nas.host.write("client.py", ECHO_CLIENT);
+        let mut client = nas.host.shell(&format!("python3 client.py {}", forward.address));
+        let mut client = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut input = client.stdin.take().expect("piped");
+        let mut output = BufReader::new(client.stdout.take().expect("piped")).lines();
+        let mut echo = |word: &str| {
+            writeln!(input, "{word}").expect("it reads");
+            assert_eq!(output.next().expect("an answer").expect("text"), word);
+        };
+        echo("before");
+        nas.net.plug(&cable, "eth1", &["10.78.9.1/24"]);
+        laptop.net.plug(&cable, "eth0", &["10.78.9.2/24"]);
+        nas.linked_at("laptop", "/10.78.9.2/");
+        laptop.linked_at("nas", "/10.78.9.1/");
+        echo("after");
+        drop(input);
+        client.wait().expect("a child");
+        until("the connection over Wi-Fi is closed", PATIENCE, || {
+            let open = laptop.net.run("ss -Htn state established src 10.78.1.3");
+            if open.is_empty() { Ok(()) } else { Err(open) }
         });
     }
 }

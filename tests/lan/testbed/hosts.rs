@@ -54,25 +54,6 @@ fn a_home_of_limited_size_fills_up_and_can_grow() {
     host.run(fill);
 }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_link_has_its_bandwidth_in_both_directions_and_its_bytes_are_counted() {
-    let mut lan = Lan::cluster(3, &[]);
-    lan.net.shape(0, Link { mbit: Some(8), ..Link::default() });
-    for (from, to) in [(0, 1), (1, 0)] {
-        let hash = lan.hosts[from].run("head -c 1000000 /dev/urandom | rc-node blob put -");
-        let before: Vec<_> = lan.hosts.iter().map(|host| host.traffic()).collect();
-        let began = Instant::now();
-        lan.hosts[to].run(&format!("rc-node blob get {} -f copy", &hash[..64]));
-        assert!(began.elapsed() > Duration::from_millis(950), "{:?}", began.elapsed());
-        let sent = lan.hosts[from].traffic().sent - before[from].sent;
-        let received = |host: usize| lan.hosts[host].traffic().received - before[host].received;
-        let counts = [sent, received(to)];
-        assert!(counts.iter().all(|bytes| (1_000_000..1_900_000).contains(bytes)), "{counts:?}");
-        assert!(received(from) < 500_000 && received(2) < 500_000, "{} {}", received(from), received(2));
-    }
-}
-
 /// Sends this many pings from the first host to the second. Returns the times of the answers in milliseconds.
 fn ping(lan: &Lan, count: usize) -> Vec<f64> {
     rc_rig::needs!(Program("ping"));
@@ -80,18 +61,43 @@ fn ping(lan: &Lan, count: usize) -> Vec<f64> {
     answers.lines().filter_map(|line| line.split_once("time=")?.1.strip_suffix(" ms")?.parse().ok()).collect()
 }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and an idle machine"]
-fn a_link_delays_and_loses_packets_until_it_is_mended() {
-    let mut lan = Lan::new(2, Family::Both);
-    let quickest = |times: &[f64]| times.iter().copied().fold(f64::INFINITY, f64::min);
-    lan.net.shape(1, Link { delay_ms: 30, loss_percent: 20, ..Link::default() });
-    until("the hosts know each other's hardware addresses", PATIENCE, || ping(&lan, 5).pop().ok_or_else(String::new));
-    // 64 % get there and back; the limits are five standard deviations away.
-    let times = ping(&lan, 200);
-    assert!((94..162).contains(&times.len()) && quickest(&times) >= 59.0, "{} answers: {times:?}", times.len());
+mod timed {
+    use super::*;
 
-    lan.net.shape(1, Link::default());
-    let times = ping(&lan, 50);
-    assert!(times.len() >= 45 && quickest(&times) < 30.0, "{times:?}");
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_link_has_its_bandwidth_in_both_directions_and_its_bytes_are_counted() {
+        let mut lan = Lan::cluster(3, &[]);
+        lan.net.shape(0, Link { mbit: Some(8), ..Link::default() });
+        for (from, to) in [(0, 1), (1, 0)] {
+            let hash = lan.hosts[from].run("head -c 1000000 /dev/urandom | rc-node blob put -");
+            let before: Vec<_> = lan.hosts.iter().map(|host| host.traffic()).collect();
+            let began = Instant::now();
+            lan.hosts[to].run(&format!("rc-node blob get {} -f copy", &hash[..64]));
+            assert!(began.elapsed() > Duration::from_millis(950), "{:?}", began.elapsed());
+            let sent = lan.hosts[from].traffic().sent - before[from].sent;
+            let received = |host: usize| lan.hosts[host].traffic().received - before[host].received;
+            let counts = [sent, received(to)];
+            assert!(counts.iter().all(|bytes| (1_000_000..1_900_000).contains(bytes)), "{counts:?}");
+            assert!(received(from) < 500_000 && received(2) < 500_000, "{} {}", received(from), received(2));
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and an idle machine"]
+    fn a_link_delays_and_loses_packets_until_it_is_mended() {
+        let mut lan = Lan::new(2, Family::Both);
+        let quickest = |times: &[f64]| times.iter().copied().fold(f64::INFINITY, f64::min);
+        lan.net.shape(1, Link { delay_ms: 30, loss_percent: 20, ..Link::default() });
+        until("the hosts know each other's hardware addresses", PATIENCE, || {
+            ping(&lan, 5).pop().ok_or_else(String::new)
+        });
+        // 64 % get there and back; the limits are five standard deviations away.
+        let times = ping(&lan, 200);
+        assert!((94..162).contains(&times.len()) && quickest(&times) >= 59.0, "{} answers: {times:?}", times.len());
+
+        lan.net.shape(1, Link::default());
+        let times = ping(&lan, 50);
+        assert!(times.len() >= 45 && quickest(&times) < 30.0, "{times:?}");
+    }
 }

@@ -81,15 +81,6 @@ async fn an_idle_process_ends_when_it_exceeds_a_limit() {
 }
 
 #[tokio::test]
-#[ignore = "needs sandbox level 2 and an idle machine"]
-async fn an_idle_process_ends_when_it_computes() {
-    for rig in WarmRig::all().await {
-        rig.say("(while :; do :; done) & echo").await;
-        rig.ends("it computes without a task").await;
-    }
-}
-
-#[tokio::test]
 #[ignore = "needs sandbox level 2"]
 async fn a_suspended_task_stands_still_and_its_process_does_not_stay() {
     for rig in WarmRig::all().await {
@@ -173,5 +164,18 @@ async fn its_data_stays_as_long_as_it_does() {
         assert_eq!(rig.output(task).await, first);
         rig.state.follow(&Capacity { blocked: [Blocked::Draining].into(), ..Capacity::default() });
         eventually("the data can go", is_removed).await;
+    }
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs sandbox level 2 and an idle machine"]
+    async fn an_idle_process_ends_when_it_computes() {
+        for rig in WarmRig::all().await {
+            rig.say("(while :; do :; done) & echo").await;
+            rig.ends("it computes without a task").await;
+        }
     }
 }

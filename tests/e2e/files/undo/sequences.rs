@@ -63,19 +63,23 @@ fn check(rows: &str) -> usize {
     evicted_in_all
 }
 
-#[test]
-#[ignore = "needs root; slow"]
-fn every_original_is_found_unless_its_loss_was_reported() {
-    rc_rig::needs!(Root);
-    let mut evicted = 0;
-    for seed in SEEDS {
-        let mut random = [0; 2 * STEPS];
-        blake3::Hasher::new().update(&[seed]).finalize_xof().fill(&mut random);
-        let mut script = SETUP.to_owned();
-        for choice in random.as_chunks().0 {
-            writeln!(script, "step '{}'", step_for(*choice)).expect("a string takes it");
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn every_original_is_found_unless_its_loss_was_reported() {
+        rc_rig::needs!(Root);
+        let mut evicted = 0;
+        for seed in SEEDS {
+            let mut random = [0; 2 * STEPS];
+            blake3::Hasher::new().update(&[seed]).finalize_xof().fill(&mut random);
+            let mut script = SETUP.to_owned();
+            for choice in random.as_chunks().0 {
+                writeln!(script, "step '{}'", step_for(*choice)).expect("a string takes it");
+            }
+            evicted += check(&with_mounts(&script));
         }
-        evicted += check(&with_mounts(&script));
+        assert!(evicted > 0, "the disk was never full");
     }
-    assert!(evicted > 0, "the disk was never full");
 }

@@ -77,45 +77,53 @@ fn the_calls_can_move_between_threads() {
     check(sources.pack(&lock, &platform(X86), "".as_ref(), &|_| {}));
 }
 
-#[tokio::test]
-#[ignore = "downloads from conda-forge and PyPI"]
-async fn public_sources_have_programs_and_wheels_for_both_processors() {
-    let dir = tempfile::tempdir().unwrap();
-    let device = PackingDevice { sources: PackageSources::new(dir.path().join("cache"), None), dir };
-    let cases = std::env::var("RC_SOFTWARE_CASES");
-    let usual = format!("ffmpeg@{X86};python=3.13 pip:pillow@{X86};pip:pytest@{X86};python numpy@{ARM}");
-    for case in cases.as_ref().unwrap_or(&usual).split(';') {
-        let ((request, kind), start) = (case.split_once('@').unwrap(), std::time::Instant::now());
-        let resolved = device.resolve(request, &[kind]).await;
-        println!(
-            "{case}: {:?} after {:.1?}",
-            resolved.as_ref().map(|lock| summary(&lock.sections[0])),
-            start.elapsed()
-        );
-        if cases.is_err() || resolved.is_ok() {
-            let lock = resolved.unwrap();
-            device.pack(&lock, kind).await.unwrap();
-            println!("packed {} bytes after {:.1?}", lock.sections[0].bytes(), start.elapsed());
+mod public_sources {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "downloads from conda-forge and PyPI"]
+    async fn public_sources_have_programs_and_wheels_for_both_processors() {
+        let dir = tempfile::tempdir().unwrap();
+        let device = PackingDevice { sources: PackageSources::new(dir.path().join("cache"), None), dir };
+        let cases = std::env::var("RC_SOFTWARE_CASES");
+        let usual = format!("ffmpeg@{X86};python=3.13 pip:pillow@{X86};pip:pytest@{X86};python numpy@{ARM}");
+        for case in cases.as_ref().unwrap_or(&usual).split(';') {
+            let ((request, kind), start) = (case.split_once('@').unwrap(), std::time::Instant::now());
+            let resolved = device.resolve(request, &[kind]).await;
+            println!(
+                "{case}: {:?} after {:.1?}",
+                resolved.as_ref().map(|lock| summary(&lock.sections[0])),
+                start.elapsed()
+            );
+            if cases.is_err() || resolved.is_ok() {
+                let lock = resolved.unwrap();
+                device.pack(&lock, kind).await.unwrap();
+                println!("packed {} bytes after {:.1?}", lock.sections[0].bytes(), start.elapsed());
+            }
         }
     }
-}
 
-#[tokio::test]
-#[ignore = "downloads from conda-forge"]
-async fn public_sources_have_older_versions_of_micromamba_which_work_too() {
-    rc_rig::needs!(PackageManagers);
-    let channel = TestChannel::start();
-    for version in ["1.5", "2.3"] {
-        let dir = tempfile::tempdir().unwrap();
-        let prefix = dir.path().join("old");
-        let install = format!("micromamba create -qy --no-rc -p '{}' -c conda-forge", prefix.display());
-        assert!(rc_rig::succeeds(&format!("{install} micromamba={version}")));
-        let sources = PackageSources::new(dir.path().join("cache"), Some(prefix.join("bin/micromamba")));
-        let device = PackingDevice { dir, sources: sources.with_variables(channel.variables()) };
+    #[tokio::test]
+    #[ignore = "downloads from conda-forge"]
+    async fn public_sources_have_older_versions_of_micromamba_which_work_too() {
+        rc_rig::needs!(PackageManagers);
+        let channel = TestChannel::start();
+        for version in ["1.5", "2.3"] {
+            let dir = tempfile::tempdir().unwrap();
+            let prefix = dir.path().join("old");
+            let install = format!("micromamba create -qy --no-rc -p '{}' -c conda-forge", prefix.display());
+            assert!(rc_rig::succeeds(&format!("{install} micromamba={version}")));
+            let sources = PackageSources::new(dir.path().join("cache"), Some(prefix.join("bin/micromamba")));
+            let device = PackingDevice { dir, sources: sources.with_variables(channel.variables()) };
 
-        let lock = device.resolve("hello", &[X86]).await.unwrap();
-        assert_eq!(summary(&lock.sections[0]), "libgreet=2.0 hello=2.0", "{version}");
-        device.pack(&lock, X86).await.unwrap();
-        assert_eq!(device.chosen("helo", X86).await, "conda-forge has no package helo for linux-x86_64", "{version}");
+            let lock = device.resolve("hello", &[X86]).await.unwrap();
+            assert_eq!(summary(&lock.sections[0]), "libgreet=2.0 hello=2.0", "{version}");
+            device.pack(&lock, X86).await.unwrap();
+            assert_eq!(
+                device.chosen("helo", X86).await,
+                "conda-forge has no package helo for linux-x86_64",
+                "{version}"
+            );
+        }
     }
 }

@@ -167,24 +167,6 @@ async fn a_cancel_kills_the_group_and_processes_that_left_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs an idle machine"]
-async fn a_timeout_kills_processes_that_ignore_sigterm() {
-    let fixture = Fixture::new("timeout").await;
-    let script = "trap '' TERM; echo $$; (sleep 1000; echo never) & echo $!; while :; do wait; sleep 1000; done";
-    let ctx = fixture.ctx(TaskLimits { stop_grace: Duration::from_millis(100), ..TaskLimits::default() });
-    let payload = json!({"command": script, "shell": true, "timeout": 1});
-    let begin = Instant::now();
-    let error = fixture.handler.execute(ctx.clone(), payload).await.unwrap_err();
-    assert!(begin.elapsed() >= Duration::from_millis(1_100), "it had its grace");
-    assert_eq!(error.class, ErrorClass::TimeoutError);
-    assert_eq!(error.result.unwrap()["return_code"], 137);
-
-    let pids = written_pids(&ctx);
-    assert_eq!(pids.len(), 2);
-    eventually("all processes are gone", async || !pids.iter().any(|pid| alive(*pid))).await;
-}
-
-#[tokio::test]
 async fn processes_left_by_a_finished_command_are_killed() {
     let fixture = Fixture::new("left").await;
     let ctx = fixture.ctx(TaskLimits::default());
@@ -262,4 +244,26 @@ async fn only_what_another_device_may_do_better_is_this_ones_fault() {
     let ctx = fixture.ctx(TaskLimits { sandbox, ..TaskLimits::default() });
     let error = fixture.handler.execute(ctx.clone(), json!({"argv": ["true"]})).await.unwrap_err();
     assert_eq!(ctx.device_fault(), unable, "another owner may grant it: {error}");
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs an idle machine"]
+    async fn a_timeout_kills_processes_that_ignore_sigterm() {
+        let fixture = Fixture::new("timeout").await;
+        let script = "trap '' TERM; echo $$; (sleep 1000; echo never) & echo $!; while :; do wait; sleep 1000; done";
+        let ctx = fixture.ctx(TaskLimits { stop_grace: Duration::from_millis(100), ..TaskLimits::default() });
+        let payload = json!({"command": script, "shell": true, "timeout": 1});
+        let begin = Instant::now();
+        let error = fixture.handler.execute(ctx.clone(), payload).await.unwrap_err();
+        assert!(begin.elapsed() >= Duration::from_millis(1_100), "it had its grace");
+        assert_eq!(error.class, ErrorClass::TimeoutError);
+        assert_eq!(error.result.unwrap()["return_code"], 137);
+
+        let pids = written_pids(&ctx);
+        assert_eq!(pids.len(), 2);
+        eventually("all processes are gone", async || !pids.iter().any(|pid| alive(*pid))).await;
+    }
 }

@@ -64,35 +64,6 @@ fn images(entries: &str, count: usize) -> impl Iterator<Item = (Vec<String>, Vec
 }
 
 #[test]
-#[ignore = "needs umoci; slow"]
-fn generated_layers_give_the_files_that_umoci_gives() {
-    rc_rig::needs!(Program("umoci"));
-    let entries = "a/ a/b/ ./a/f a/b/f a/b/g /c/ c/f f f/ ../g l>a l>/c l>../../a/b l/ l/f l/g a/m>../c a/m/g c>a/b h=f
-        c/h=l/f .wh.a .wh.l .wh.f a/.wh.b l/.wh.f a/.wh..wh..opq c/.wh..wh..opq a/b/.wh..wh..opq";
-    let script = "umask 022; umoci init --layout i; umoci new --image i:t
-        for n in 0 1 2; do umoci raw add-layer --image i:t $n; done; umoci raw unpack --rootless --image i:t theirs";
-    let mut compared = 0;
-    for (texts, layers) in images(entries, 150) {
-        let dir = tempfile::tempdir().unwrap();
-        for (number, layer) in layers.iter().enumerate() {
-            fs::write(dir.path().join(number.to_string()), layer).unwrap();
-        }
-        let ours = unpack(&dir.path().join("ours"), &layers, ImageSize::MAX);
-        let theirs = Command::new("sh").args(["-ec", script]).current_dir(&dir).output().unwrap();
-        assert_eq!(ours.is_ok(), theirs.status.success(), "{texts:?}: {ours:?} {theirs:?}");
-        if ours.is_ok() {
-            compared += 1;
-            assert_eq!(
-                listing(&dir.path().join("ours"), 0o7777),
-                listing(&dir.path().join("theirs"), 0o1777),
-                "{texts:?}"
-            );
-        }
-    }
-    assert!(compared > 50, "{compared}");
-}
-
-#[test]
 fn no_name_link_or_whiteout_reaches_outside() {
     let dir = tempfile::tempdir().unwrap();
     let (out, root) = (dir.path().join("out"), dir.path().join("root"));
@@ -136,5 +107,39 @@ fn a_layer_may_end_with_its_last_file_but_not_inside_it() {
         let unpacked = unpack(&root, &[whole[..length].to_vec()], ImageSize::MAX);
         assert_eq!(unpacked.is_ok(), is_complete, "{length}: {unpacked:?}");
         assert_eq!(fs::read(root.join("b")).is_ok_and(|text| text == b"7.1"), is_complete);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs umoci"]
+    fn generated_layers_give_the_files_that_umoci_gives() {
+        rc_rig::needs!(Program("umoci"));
+        let entries =
+            "a/ a/b/ ./a/f a/b/f a/b/g /c/ c/f f f/ ../g l>a l>/c l>../../a/b l/ l/f l/g a/m>../c a/m/g c>a/b h=f
+        c/h=l/f .wh.a .wh.l .wh.f a/.wh.b l/.wh.f a/.wh..wh..opq c/.wh..wh..opq a/b/.wh..wh..opq";
+        let script = "umask 022; umoci init --layout i; umoci new --image i:t
+        for n in 0 1 2; do umoci raw add-layer --image i:t $n; done; umoci raw unpack --rootless --image i:t theirs";
+        let mut compared = 0;
+        for (texts, layers) in images(entries, 150) {
+            let dir = tempfile::tempdir().unwrap();
+            for (number, layer) in layers.iter().enumerate() {
+                fs::write(dir.path().join(number.to_string()), layer).unwrap();
+            }
+            let ours = unpack(&dir.path().join("ours"), &layers, ImageSize::MAX);
+            let theirs = Command::new("sh").args(["-ec", script]).current_dir(&dir).output().unwrap();
+            assert_eq!(ours.is_ok(), theirs.status.success(), "{texts:?}: {ours:?} {theirs:?}");
+            if ours.is_ok() {
+                compared += 1;
+                assert_eq!(
+                    listing(&dir.path().join("ours"), 0o7777),
+                    listing(&dir.path().join("theirs"), 0o1777),
+                    "{texts:?}"
+                );
+            }
+        }
+        assert!(compared > 50, "{compared}");
     }
 }

@@ -74,11 +74,15 @@ fn a_counter_of_version_1_still_opens_and_a_later_one_is_refused_by_name() {
     assert_eq!(fs::read(&path).expect("read"), bytes);
 }
 
-#[test]
-#[ignore = "writes golden/counter1; only for a new format version"]
-fn write_golden_file() {
-    let dir = ram_dir();
-    counter(dir.path()).raise(1).expect("raise");
-    counter(dir.path()).raise(2).expect("raise");
-    fs::copy(dir.path().join("counter"), golden_file(VERSION_1)).expect("copy");
+mod by_hand {
+    use super::*;
+
+    #[test]
+    #[ignore = "writes golden/counter1; only for a new format version"]
+    fn write_golden_file() {
+        let dir = ram_dir();
+        counter(dir.path()).raise(1).expect("raise");
+        counter(dir.path()).raise(2).expect("raise");
+        fs::copy(dir.path().join("counter"), golden_file(VERSION_1)).expect("copy");
+    }
 }

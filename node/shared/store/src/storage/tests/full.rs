@@ -57,20 +57,10 @@ fn a_real_full_disk_refuses_and_recovers() {
     let status = Command::new("unshare")
         .args(["--mount", "--map-root-user", "sh", "-c", script, "sh"])
         .arg(env::current_exe().expect("this binary"))
-        .args(["--exact", &test_name(module_path!(), "child_on_a_small_disk"), "--ignored"])
+        .args(["--exact", &test_name(module_path!(), "child_process::child_on_a_small_disk"), "--ignored"])
         .env("RC_FULL_DIR", dir.path())
         .status();
     assert!(status.expect("it starts").success());
-}
-
-#[test]
-#[ignore = "run by a_real_full_disk_refuses_and_recovers"]
-fn child_on_a_small_disk() {
-    let Some(dir) = env::var_os("RC_FULL_DIR") else {
-        return;
-    };
-    let options = StorageOptions { segment_bytes: 512 << 10, ..StorageOptions::default() };
-    assert!(fill_and_recover(Path::new(&dir), options) > 100);
 }
 
 #[test]
@@ -108,4 +98,18 @@ fn open_copy(dir: &Path, copy: &tempfile::TempDir) -> LogStore {
         fs::copy(file.path(), copy.path().join(file.file_name())).expect("copy");
     }
     open_intact(copy.path())
+}
+
+mod child_process {
+    use super::*;
+
+    #[test]
+    #[ignore = "run by a_real_full_disk_refuses_and_recovers"]
+    fn child_on_a_small_disk() {
+        let Some(dir) = env::var_os("RC_FULL_DIR") else {
+            return;
+        };
+        let options = StorageOptions { segment_bytes: 512 << 10, ..StorageOptions::default() };
+        assert!(fill_and_recover(Path::new(&dir), options) > 100);
+    }
 }

@@ -58,13 +58,17 @@ fn a_store_of_a_later_version_is_refused_and_left_alone() {
     assert_eq!(fs::read(&path).expect("read"), bytes);
 }
 
-#[test]
-#[ignore = "writes golden/version1.log; only for a new format version"]
-fn write_golden_file() {
-    let dir = tempfile::tempdir().expect("dir");
-    let mut storage = open_intact(dir.path());
-    write_sample(&mut storage);
-    let end = storage.usage().bytes as usize;
-    let bytes = fs::read(dir.path().join("0000000001.log")).expect("read");
-    fs::write(golden_file(VERSION_1), &bytes[..end]).expect("write");
+mod by_hand {
+    use super::*;
+
+    #[test]
+    #[ignore = "writes golden/version1.log; only for a new format version"]
+    fn write_golden_file() {
+        let dir = tempfile::tempdir().expect("dir");
+        let mut storage = open_intact(dir.path());
+        write_sample(&mut storage);
+        let end = storage.usage().bytes as usize;
+        let bytes = fs::read(dir.path().join("0000000001.log")).expect("read");
+        fs::write(golden_file(VERSION_1), &bytes[..end]).expect("write");
+    }
 }

@@ -45,7 +45,12 @@ fn acknowledged_records_survive_kill_9() {
     for round in 0..rounds {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let mut child = Command::new(env::current_exe().expect("this binary"))
-            .args(["--exact", &test_name(module_path!(), "child_under_load"), "--ignored", "--nocapture"])
+            .args([
+                "--exact",
+                &test_name(module_path!(), "child_process::child_under_load"),
+                "--ignored",
+                "--nocapture",
+            ])
             .env("RC_KILL_DIR", dir.path())
             .stdout(Stdio::piped())
             .spawn()
@@ -83,31 +88,35 @@ fn acknowledged_records_survive_kill_9() {
     );
 }
 
-#[test]
-#[ignore = "run by acknowledged_records_survive_kill_9"]
-fn child_under_load() {
-    let Some(dir) = env::var_os("RC_KILL_DIR") else { return };
-    let (storage, _) = open_with(Path::new(&dir), OPTIONS);
-    let from = highest(&storage) + 1;
-    let writer = StorageWriter::start(storage, 32, |event| match event {
-        WriterEvent::Durable { upto } => {
-            // One write per line, so that the parent never reads part of a number.
-            let _ = std::io::stdout().write_all(format!("durable {upto}\n").as_bytes());
-        }
-        other => panic!("{other:?}"),
-    })
-    .expect("start");
-    for n in from..=u64::MAX {
-        let mut batch = put_batch(n, "a", &value(n));
-        batch.put(task(n), b"b", &value(n + 1)).expect("put");
-        batch.put_cell("highest", &n.to_le_bytes()).expect("put");
-        if n > KEPT {
-            batch.remove_task(task(n - KEPT)).expect("remove");
-        }
-        let mut batches = vec![(n, batch)];
-        while let Err(SubmitError::Busy(back)) = writer.submit(batches) {
-            batches = back;
-            std::thread::yield_now();
+mod child_process {
+    use super::*;
+
+    #[test]
+    #[ignore = "run by acknowledged_records_survive_kill_9"]
+    fn child_under_load() {
+        let Some(dir) = env::var_os("RC_KILL_DIR") else { return };
+        let (storage, _) = open_with(Path::new(&dir), OPTIONS);
+        let from = highest(&storage) + 1;
+        let writer = StorageWriter::start(storage, 32, |event| match event {
+            WriterEvent::Durable { upto } => {
+                // One write per line, so that the parent never reads part of a number.
+                let _ = std::io::stdout().write_all(format!("durable {upto}\n").as_bytes());
+            }
+            other => panic!("{other:?}"),
+        })
+        .expect("start");
+        for n in from..=u64::MAX {
+            let mut batch = put_batch(n, "a", &value(n));
+            batch.put(task(n), b"b", &value(n + 1)).expect("put");
+            batch.put_cell("highest", &n.to_le_bytes()).expect("put");
+            if n > KEPT {
+                batch.remove_task(task(n - KEPT)).expect("remove");
+            }
+            let mut batches = vec![(n, batch)];
+            while let Err(SubmitError::Busy(back)) = writer.submit(batches) {
+                batches = back;
+                std::thread::yield_now();
+            }
         }
     }
 }
