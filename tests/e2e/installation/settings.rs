@@ -154,3 +154,24 @@ fn the_drain_of_an_abandoned_restart_expires() {
     });
     assert_says(&node.say(&["submit", "echo", "-p", "message=back", "--wait=120s"]), 0, "back");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_option_for_local_dirs_overrides_the_file_until_the_setting_is_changed() {
+    let dir = tempfile::tempdir().unwrap();
+    let [in_file, by_option] = ["in-file", "by-option"].map(|name| dir.path().join(name).display().to_string());
+    [&in_file, &by_option].into_iter().for_each(|path| fs::create_dir(path).unwrap());
+
+    let mut node = device(dir.path());
+    assert_eq!(node.say(&["config", "set", "local_dirs", &in_file]).code, 0);
+    node.flags.push(format!("--local-dir={by_option}"));
+    node.start();
+    let offered = || {
+        let said = node.say(&["exec", "--with", "local", "--dry-run", "--", "true"]);
+        [&in_file, &by_option].map(|path| said.out.contains(path) || said.err.contains(path))
+    };
+    assert_eq!(offered(), [false, true]);
+
+    assert_says(&node.say(&["config", "set", "local_dirs", &in_file]), 0, "applies to the next job");
+    assert_eq!(offered(), [true, false]);
+}
