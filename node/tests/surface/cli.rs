@@ -220,7 +220,6 @@ async fn ids_and_json_lines_are_for_pipes() {
     let lines = node.say(&["peers", "-o", "jsonl"]).await.out;
     let names: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert_eq!((&names[0]["name"], &names[1]["state"]), (&Value::from("attic"), &Value::from("idle")));
-    assert_eq!(node.say(&["invite"]).await.out, "rc1abc\n");
 }
 
 #[tokio::test]

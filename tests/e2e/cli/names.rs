@@ -38,9 +38,10 @@ fn any_name_can_be_asked_for() {
     let added = node.say(&["template", "add", &format!("{DECOMPOSED}, 夜"), file.to_str().expect("UTF-8")]);
     assert_eq!(added.code, 0, "{added:?}");
     let stored = node.say(&["template", "show", "Küche, 夜"]).json();
-    assert_eq!(stored["defaults"]["requirements"]["timeout_seconds"], 5400);
+    assert_eq!(stored["defaults"]["requirements"]["timeout_seconds"], "1h30m");
     let run = node.json(&["template", "run", "Küche, 夜"]);
     let last = node.result(run["task_ids"][3].as_str().expect("an id"), PATIENCE);
+    assert_eq!(node.json(&["show", run["task_ids"][3].as_str().expect("an id")])["requirements"]["timeout_seconds"], 5400.0);
     assert_eq!(last["result"], json!(["北京", "2 {{", 3]), "{last}");
 
     let added = node.say(&["schedule", "add", "Küche, 夜", "every day", "--type", "echo"]);

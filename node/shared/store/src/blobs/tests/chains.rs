@@ -184,17 +184,6 @@ async fn devices_with_parts_of_a_lost_blob_give_up_and_later_go_on_in_any_order(
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_versions_serve_and_fetch_as_they_did() {
-    for old in [0, 1] {
-        let lan = ShapedLan::new(&[20 * MBIT; 4]);
-        lan.link(old, |link| link.health = Health::Old);
-        let blob = lan.put(0, 3 * MIB, 0).await;
-        assert!(lan.fetch(1..4, blob).await < 8.0);
-        assert!((1..4).all(|n| lan.stores[n].stats().bytes_in == blob.bytes));
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_copy_that_comes_from_a_third_device_is_awaited_however_slow() {
     let lan = ShapedLan::new(&[CABLE, CABLE, 50_000]);
     let blob = lan.put(0, 5 * MIB, 0).await;

@@ -29,8 +29,6 @@ pub(super) enum Health {
     Frozen,
     /// It changes the groups that it sends.
     Lying,
-    /// It neither sends nor understands terms.
-    Old,
 }
 
 /// One device's link.
@@ -89,8 +87,8 @@ impl PeerNetwork for SwitchPort {
         let ((client, near), (far, server)) = (tokio::io::duplex(16 << 10), tokio::io::duplex(STREAM_WINDOW));
         let ((near_in, near_out), (far_in, far_out)) = (tokio::io::split(near), tokio::io::split(far));
         blobs.serve_stream(device(from as u8), Box::new(server));
-        tokio::spawn(carry(Arc::clone(&self.1), [from, to], true, near_in, far_out));
-        tokio::spawn(carry(Arc::clone(&self.1), [to, from], false, far_in, near_out));
+        tokio::spawn(carry(Arc::clone(&self.1), [from, to], near_in, far_out));
+        tokio::spawn(carry(Arc::clone(&self.1), [to, from], far_in, near_out));
         Ok(Box::new(client))
     }
 }
@@ -99,7 +97,6 @@ impl PeerNetwork for SwitchPort {
 async fn carry(
     switch: Arc<Mutex<Switch>>,
     [from, to]: [usize; 2],
-    mut is_request: bool,
     mut source: ReadHalf<DuplexStream>,
     mut sink: WriteHalf<DuplexStream>,
 ) {
@@ -119,10 +116,8 @@ async fn carry(
                 [Health::Dead, _] | [_, Health::Dead] => return,
                 [Health::Frozen, _] | [_, Health::Frozen] => return std::future::pending().await,
                 [Health::Lying, _] if read > 10_000 => bytes[9_999] ^= 1,
-                [Health::Old, _] | [_, Health::Old] if is_request && bytes[1] == 1 => bytes[34..46].fill(0),
                 _ => {}
             }
-            is_request = false;
             if passed > Instant::now() {
                 sleep_until(passed).await;
             }
