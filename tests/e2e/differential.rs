@@ -98,6 +98,7 @@ fn map_command(node: &Device, case: &Case, here: &Path, more: &[&str]) -> Comman
 }
 
 #[test]
+#[ignore = "takes long"]
 fn map_does_what_a_loop_in_the_shell_does() {
     compare(40, cases(3, true), |node, case, here| finish(map_command(node, case, here, &[]), b"").err);
 }
@@ -112,11 +113,13 @@ fn so_does_map_on_a_phone() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn so_does_map_with_the_current_directory() {
     compare(20, cases(3, true), |node, case, here| finish(map_command(node, case, here, &["--in", "."]), b"").err);
 }
 
 #[test]
+#[ignore = "takes long"]
 fn so_does_a_script_that_finds_its_files_in_the_directory() {
     compare(30, cases(3, true), |node, case, here| {
         let mut command = node.command(&["map", "--in", ".", "--env", &format!("SCRIPT={}", case.script())]);
@@ -127,6 +130,7 @@ fn so_does_a_script_that_finds_its_files_in_the_directory() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn so_does_map_that_is_interrupted_and_resumed() {
     compare(25, cases(3, true), |node, case, here| {
         let mut first = map_command(node, case, here, &["-j1"]);
@@ -148,6 +152,7 @@ fn signal(child: &std::process::Child, signal: &str) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn so_does_watch_that_is_stopped_and_started_again() {
     // A result that exists in the watched directory would be a file to work on.
     compare(15, cases(3, false), |node, case, here| {

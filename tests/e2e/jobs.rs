@@ -39,51 +39,7 @@ fn alarms(node: &Device, kinds: &[&str]) -> Value {
 }
 
 #[test]
-fn each_verb_takes_each_kind_of_job_by_name_and_by_id() {
-    let trio = Trio::start(&["--allow", "command"]);
-    let (place, other) = (Workplace::new(&trio.nodes[0]), &trio.nodes[1]);
-    let step = |file| json!({"task_type": "command", "payload": {"command": file}});
-    let flow = json!({"name": "flow", "tasks": {"a": step("echo first"), "b": step("sleep 600")}});
-    place.ok(&format!("echo echo first >a; echo sleep 600 >b; echo '{flow}' >f.json"));
-
-    for (name, line, typed) in [
-        ("map", "map -d --name map sh a b", "rc-node map -d --name map sh a b"),
-        (
-            "batch",
-            "batch submit --name batch --array 0-1 -- sh -c 'sleep {}00; echo first'",
-            "sh -c 'sleep {}00; echo first'",
-        ),
-        ("flow", "flow run f.json", "rc-node flow run f.json"),
-    ] {
-        let id = place.ok(&format!("rc-node {line}")).trim().to_owned();
-        let states = json!([{"completed": 1, "running": 1}]);
-        let rows =
-            answer(other, "/v1/jobs", |rows| column(rows, "by_status") == states && rows[0]["devices"][0].is_string());
-        assert_eq!((&rows[0]["name"], &rows[0]["command"]), (&json!(name), &json!(typed)));
-        let said = place.run("rc-node show last").err;
-        assert!(said.contains(&format!("one task of the {name} {name} (1 of 2 done)")) && said.contains(&id), "{said}");
-
-        for text in [name, &id] {
-            assert_eq!(other.json(&["show", text])["completed"], 1);
-            assert_eq!(other.say(&["logs", text]).out, "first\n");
-            assert_eq!(other.say(&["wait", text, "--timeout", "0.1s"]).code, 6);
-            assert_eq!(other.json(&["cancel", text])["tasks"], 1);
-            assert_eq!(other.say(&["wait", text]).code, 9);
-            assert_eq!(other.json(&["retry", text])["tasks"], 1);
-        }
-        other.json(&["cancel", name]);
-        let attached = place.run(&format!("rc-node attach {name}"));
-        assert_eq!((&*attached.out, attached.code), ("first\n", if name == "map" { 1 } else { 9 }), "{attached:?}");
-    }
-
-    place.ok("rc-node batch submit --name batch --array 600-600 -- sleep; rc-node submit echo --name flow");
-    assert_eq!(other.json(&["cancel", "batch"])["tasks"], 1, "the only one of that name that runs");
-    assert_eq!(other.say(&["retry", "batch"]).code, 8, "a change does not guess");
-    let said = other.say(&["show", "flow"]);
-    assert!(said.out.contains("echo") && said.err.contains("for the flow of that name"), "{said:?}");
-}
-
-#[test]
+#[ignore = "takes long"]
 fn counts_are_the_same_everywhere_after_the_map_and_every_node_were_killed() {
     let mut trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);
@@ -114,6 +70,7 @@ fn counts_are_the_same_everywhere_after_the_map_and_every_node_were_killed() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_alarm_of_a_map_ends_when_its_results_are_written() {
     let trio = Trio::start(&["--allow", "command"]);
     let (place, other) = (Workplace::new(&trio.nodes[0]), &trio.nodes[1]);
@@ -229,42 +186,7 @@ fn a_schedule_reports_each_kind_of_failure_once() {
 }
 
 #[test]
-fn a_map_is_the_same_job_in_the_foreground_and_detached() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
-    node.start();
-    for (name, flags) in [("plain", ""), ("away", "--detach"), ("folder", "--here")] {
-        let place = rc_rig::shell::Workplace::new(&node);
-        let alarms = || place.ok("rc-node doctor | grep -c 'have failed' || true");
-        let run = format!(
-            "rc-node map {flags} --name {name} 'sh do.sh {{}} {{#}}' ?.txt >&2 || true; rc-node wait {name} >&2 || true"
-        );
-        place.ok(&format!(
-            "echo a >a.txt; echo b >b.txt; seq 999999 >c.txt; echo 'test $1 != b.txt && echo old $2 | tee $1.out' >do.sh; {run}"
-        ));
-        let rows = place.ok(&format!("rc-node batch results {name} -o jsonl | grep -o 'old [0-9]\\|\"failed\"'"));
-        assert_eq!((&*rows, &*alarms()), ("old 1\n\"failed\"\nold 3\n", "1\n"));
-        place.ok(&format!(
-            "rc-node jobs | grep '{name} .*2 completed, 1 failed'; rc-node show {name} | grep 'limited by'"
-        ));
-        place.ok(&format!("rc-node batch results {name} | grep 'c.txt.*completed\\|completed.*c.txt'"));
-        place.ok("id=$(rc-node jobs -o id | head -1); rc-node explain $id; rc-node history $id; rc-node result $id | grep old");
-
-        let told = place.run(&format!("sleep 1; echo 'echo new $2 >$1.out' >do.sh; rc-node retry {name}")).err;
-        assert!(told.contains("do.sh has changed") && told.contains("retry --fresh"), "{told}");
-        let results = place.ok(&format!("(cd /; rc-node retry --fresh {name} >&2); cat *.out"));
-        assert_eq!((&*results, &*alarms()), ("old 1\nnew 2\nold 3\n", "0\n"));
-
-        for verb in ["attach", "cancel", "rm"] {
-            place.ok(&format!("echo false >do.sh; {run}"));
-            assert_eq!(alarms(), "1\n", "before {verb} {name}: {}", place.run("rc-node doctor; rc-node jobs").out);
-            place.run(&format!("rc-node {verb} $(rc-node jobs -o id | head -1)"));
-            assert_eq!(alarms(), "0\n", "{verb} {name}");
-        }
-    }
-}
-
-#[test]
+#[ignore = "takes long"]
 fn attach_cancel_and_rm_end_any_alarm_on_all_devices_until_the_next_failure() {
     let trio = crate::trio::Trio::start(&["--allow=command"]);
     let place = rc_rig::shell::Workplace::new(&trio.nodes[0]);
@@ -287,25 +209,6 @@ fn attach_cancel_and_rm_end_any_alarm_on_all_devices_until_the_next_failure() {
 }
 
 #[test]
-fn the_node_names_what_keeps_a_job_from_its_slots() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = crate::trio::device(&dir, "attic", &["--allow=command", "--max-concurrent-tasks=4"]);
-    node.start();
-    let place = rc_rig::shell::Workplace::new(&node);
-    let most = node.get("/v1/peers").unwrap()[0]["memory_available_gb"].as_f64().unwrap() * 0.4;
-
-    for (job, limit) in [
-        ("map 'sleep {}' ::: 4 4.0", "the speed"),
-        ("map --jobs 2 'sleep {}' ::: 4 4.0", "--jobs"),
-        ("batch submit --jobs 1 --array 2-3 --wait -- sleep", "--jobs"),
-        (&format!("map --min-memory-gb {most:.1} 'sleep {{}}' ::: 4 4.0"), "memory"),
-    ] {
-        let shown = place.ok(&format!("rc-node {job} >&2; rc-node show $(rc-node jobs -o id | head -1)"));
-        assert!(shown.contains(&format!("limited by {limit}")), "{job}: {shown}");
-    }
-}
-
-#[test]
 fn retry_and_result_say_what_they_leave_out() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = crate::trio::device(&dir, "attic", &["--allow=command"]);
@@ -320,4 +223,115 @@ fn retry_and_result_say_what_they_leave_out() {
 
     place.run("rc-node map --name some 'test {} = 2' ::: 1 2");
     assert!(place.run("rc-node result some").err.contains("1 of 2 files done, 1 failed"));
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_map_is_the_same_job_in_the_foreground_and_detached() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
+        node.start();
+        for (name, flags) in [("plain", ""), ("away", "--detach"), ("folder", "--here")] {
+            let place = rc_rig::shell::Workplace::new(&node);
+            let alarms = || place.ok("rc-node doctor | grep -c 'have failed' || true");
+            let run = format!(
+                "rc-node map {flags} --name {name} 'sh do.sh {{}} {{#}}' ?.txt >&2 || true; rc-node wait {name} >&2 || true"
+            );
+            place.ok(&format!(
+            "echo a >a.txt; echo b >b.txt; seq 999999 >c.txt; echo 'test $1 != b.txt && echo old $2 | tee $1.out' >do.sh; {run}"
+        ));
+            let rows = place.ok(&format!("rc-node batch results {name} -o jsonl | grep -o 'old [0-9]\\|\"failed\"'"));
+            assert_eq!((&*rows, &*alarms()), ("old 1\n\"failed\"\nold 3\n", "1\n"));
+            place.ok(&format!(
+                "rc-node jobs | grep '{name} .*2 completed, 1 failed'; rc-node show {name} | grep 'limited by'"
+            ));
+            place.ok(&format!("rc-node batch results {name} | grep 'c.txt.*completed\\|completed.*c.txt'"));
+            place.ok("id=$(rc-node jobs -o id | head -1); rc-node explain $id; rc-node history $id; rc-node result $id | grep old");
+
+            let told = place.run(&format!("sleep 1; echo 'echo new $2 >$1.out' >do.sh; rc-node retry {name}")).err;
+            assert!(told.contains("do.sh has changed") && told.contains("retry --fresh"), "{told}");
+            let results = place.ok(&format!("(cd /; rc-node retry --fresh {name} >&2); cat *.out"));
+            assert_eq!((&*results, &*alarms()), ("old 1\nnew 2\nold 3\n", "0\n"));
+
+            for verb in ["attach", "cancel", "rm"] {
+                place.ok(&format!("echo false >do.sh; {run}"));
+                assert_eq!(alarms(), "1\n", "before {verb} {name}: {}", place.run("rc-node doctor; rc-node jobs").out);
+                place.run(&format!("rc-node {verb} $(rc-node jobs -o id | head -1)"));
+                assert_eq!(alarms(), "0\n", "{verb} {name}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn each_verb_takes_each_kind_of_job_by_name_and_by_id() {
+        let trio = Trio::start(&["--allow", "command"]);
+        let (place, other) = (Workplace::new(&trio.nodes[0]), &trio.nodes[1]);
+        let step = |file| json!({"task_type": "command", "payload": {"command": file}});
+        let flow = json!({"name": "flow", "tasks": {"a": step("echo first"), "b": step("sleep 600")}});
+        place.ok(&format!("echo echo first >a; echo sleep 600 >b; echo '{flow}' >f.json"));
+
+        for (name, line, typed) in [
+            ("map", "map -d --name map sh a b", "rc-node map -d --name map sh a b"),
+            (
+                "batch",
+                "batch submit --name batch --array 0-1 -- sh -c 'sleep {}00; echo first'",
+                "sh -c 'sleep {}00; echo first'",
+            ),
+            ("flow", "flow run f.json", "rc-node flow run f.json"),
+        ] {
+            let id = place.ok(&format!("rc-node {line}")).trim().to_owned();
+            let states = json!([{"completed": 1, "running": 1}]);
+            let rows = answer(other, "/v1/jobs", |rows| {
+                column(rows, "by_status") == states && rows[0]["devices"][0].is_string()
+            });
+            assert_eq!((&rows[0]["name"], &rows[0]["command"]), (&json!(name), &json!(typed)));
+            let said = place.run("rc-node show last").err;
+            assert!(
+                said.contains(&format!("one task of the {name} {name} (1 of 2 done)")) && said.contains(&id),
+                "{said}"
+            );
+
+            for text in [name, &id] {
+                assert_eq!(other.json(&["show", text])["completed"], 1);
+                assert_eq!(other.say(&["logs", text]).out, "first\n");
+                assert_eq!(other.say(&["wait", text, "--timeout", "0.1s"]).code, 6);
+                assert_eq!(other.json(&["cancel", text])["tasks"], 1);
+                assert_eq!(other.say(&["wait", text]).code, 9);
+                assert_eq!(other.json(&["retry", text])["tasks"], 1);
+            }
+            other.json(&["cancel", name]);
+            let attached = place.run(&format!("rc-node attach {name}"));
+            assert_eq!((&*attached.out, attached.code), ("first\n", if name == "map" { 1 } else { 9 }), "{attached:?}");
+        }
+
+        place.ok("rc-node batch submit --name batch --array 600-600 -- sleep; rc-node submit echo --name flow");
+        assert_eq!(other.json(&["cancel", "batch"])["tasks"], 1, "the only one of that name that runs");
+        assert_eq!(other.say(&["retry", "batch"]).code, 8, "a change does not guess");
+        let said = other.say(&["show", "flow"]);
+        assert!(said.out.contains("echo") && said.err.contains("for the flow of that name"), "{said:?}");
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn the_node_names_what_keeps_a_job_from_its_slots() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut node = crate::trio::device(&dir, "attic", &["--allow=command", "--max-concurrent-tasks=4"]);
+        node.start();
+        let place = rc_rig::shell::Workplace::new(&node);
+        let most = node.get("/v1/peers").unwrap()[0]["memory_available_gb"].as_f64().unwrap() * 0.4;
+
+        for (job, limit) in [
+            ("map 'sleep {}' ::: 4 4.0", "the speed"),
+            ("map --jobs 2 'sleep {}' ::: 4 4.0", "--jobs"),
+            ("batch submit --jobs 1 --array 2-3 --wait -- sleep", "--jobs"),
+            (&format!("map --min-memory-gb {most:.1} 'sleep {{}}' ::: 4 4.0"), "memory"),
+        ] {
+            let shown = place.ok(&format!("rc-node {job} >&2; rc-node show $(rc-node jobs -o id | head -1)"));
+            assert!(shown.contains(&format!("limited by {limit}")), "{job}: {shown}");
+        }
+    }
 }

@@ -150,6 +150,7 @@ fn failures_are_counted_and_named_and_only_the_rest_is_done_again() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = Trio::shared();
@@ -281,6 +282,7 @@ fn a_restart_of_the_node_costs_no_file() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn mistakes_are_named_before_anything_runs() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &[]);

@@ -32,6 +32,7 @@ pub fn statuses(trio: &Trio, at: usize, name: &str, expected: &[&str]) -> Vec<Va
 }
 
 #[test]
+#[ignore = "takes long"]
 fn runs_are_due_once_also_when_devices_are_lost() {
     let mut trio = Trio::start(&["--allow", "command"]);
     let said = trio.nodes[0].say(&["schedule", "add", "hello", "every 10s", "--zone", "UTC", "--", "echo", "hi"]);
@@ -122,53 +123,6 @@ fn a_short_id_among_many_schedules_is_ambiguous() {
 }
 
 #[test]
-fn a_run_that_takes_too_long_is_waited_for_replaced_or_left_alone() {
-    let trio = Trio::start(&[]);
-    for (overlap, seconds) in [("skip", "300"), ("replace", "300"), ("queue", "12")] {
-        let duration = format!("duration={seconds}");
-        let add = ["schedule", "add", overlap, "every 10s", "--overlap", overlap, "--type", "sleep", "-p", &duration];
-        let said = trio.nodes[0].say(&add);
-        assert_eq!(said.code, 0, "{said:?}");
-    }
-    let skipped = statuses(&trio, 1, "skip", &["running", "skipped"]);
-    assert_eq!(skipped[1]["detail"], "the previous run was still going");
-    until("a run is replaced", PATIENCE, || {
-        let runs = runs(&trio, 1, "replace")?;
-        runs.iter().any(|run| run["status"] == "cancelled").then_some(()).ok_or(format!("{runs:#?}"))
-    });
-    let queued = statuses(&trio, 1, "queue", &["completed", "completed"]);
-    let time = |run: &Value, of: &str| {
-        let task = trio.nodes[1].json(&["result", run["task_id"].as_str().expect("an id")]);
-        task[of].as_str().unwrap_or_else(|| panic!("{task:#}")).to_owned()
-    };
-    assert!(time(&queued[0], "finished_at") <= time(&queued[1], "started_at"), "one after the other");
-}
-
-#[test]
-fn a_run_that_was_due_while_no_device_was_there_follows_once() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut node = device(&dir, NAMES[0], &[]);
-    node.start();
-    let echo = ["--type", "echo", "-p", "n=1"];
-    let said = node.say(&[&["schedule", "add", "often", "every 10s"], &echo[..]].concat());
-    assert_eq!(said.code, 0, "{said:?}");
-    let third = node.json(&["schedule", "show", "often"])["next"][2].as_str().expect("a time").to_owned();
-    node.kill();
-    until("three due times are over", PATIENCE, || {
-        let now = Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%S"]).output().expect("date works").stdout;
-        let now = String::from_utf8(now).expect("UTF-8");
-        if now.trim() > &third[..19] { Ok(()) } else { Err(now) }
-    });
-    node.start();
-    let (runs, _) = until("a run follows", PATIENCE, || {
-        let runs = node.get("/v1/schedules/often/history")?;
-        if runs[0]["status"] == "completed" { Ok(runs) } else { Err(format!("{runs:#}")) }
-    });
-    assert_eq!(runs.as_array().map(Vec::len), Some(1), "{runs:#}");
-    assert!(runs[0]["due_at"].as_str() >= Some(&third), "the latest one: {runs:#}");
-}
-
-#[test]
 fn flows_templates_and_every_device_can_be_scheduled() {
     let trio = Trio::start(&["--allow", "command"]);
     let dir = tempfile::tempdir().expect("a directory");
@@ -241,4 +195,58 @@ fn the_session_in_the_manual_works() {
     stored hello on [DEVICES]
     ");
     assert_eq!(trio.nodes[1].json(&["schedule", "ls"]), json!([]));
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_run_that_was_due_while_no_device_was_there_follows_once() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut node = device(&dir, NAMES[0], &[]);
+        node.start();
+        let echo = ["--type", "echo", "-p", "n=1"];
+        let said = node.say(&[&["schedule", "add", "often", "every 10s"], &echo[..]].concat());
+        assert_eq!(said.code, 0, "{said:?}");
+        let third = node.json(&["schedule", "show", "often"])["next"][2].as_str().expect("a time").to_owned();
+        node.kill();
+        until("three due times are over", PATIENCE, || {
+            let now = Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%S"]).output().expect("date works").stdout;
+            let now = String::from_utf8(now).expect("UTF-8");
+            if now.trim() > &third[..19] { Ok(()) } else { Err(now) }
+        });
+        node.start();
+        let (runs, _) = until("a run follows", PATIENCE, || {
+            let runs = node.get("/v1/schedules/often/history")?;
+            if runs[0]["status"] == "completed" { Ok(runs) } else { Err(format!("{runs:#}")) }
+        });
+        assert_eq!(runs.as_array().map(Vec::len), Some(1), "{runs:#}");
+        assert!(runs[0]["due_at"].as_str() >= Some(&third), "the latest one: {runs:#}");
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_run_that_takes_too_long_is_waited_for_replaced_or_left_alone() {
+        let trio = Trio::start(&[]);
+        for (overlap, seconds) in [("skip", "300"), ("replace", "300"), ("queue", "12")] {
+            let duration = format!("duration={seconds}");
+            let add =
+                ["schedule", "add", overlap, "every 10s", "--overlap", overlap, "--type", "sleep", "-p", &duration];
+            let said = trio.nodes[0].say(&add);
+            assert_eq!(said.code, 0, "{said:?}");
+        }
+        let skipped = statuses(&trio, 1, "skip", &["running", "skipped"]);
+        assert_eq!(skipped[1]["detail"], "the previous run was still going");
+        until("a run is replaced", PATIENCE, || {
+            let runs = runs(&trio, 1, "replace")?;
+            runs.iter().any(|run| run["status"] == "cancelled").then_some(()).ok_or(format!("{runs:#?}"))
+        });
+        let queued = statuses(&trio, 1, "queue", &["completed", "completed"]);
+        let time = |run: &Value, of: &str| {
+            let task = trio.nodes[1].json(&["result", run["task_id"].as_str().expect("an id")]);
+            task[of].as_str().unwrap_or_else(|| panic!("{task:#}")).to_owned()
+        };
+        assert!(time(&queued[0], "finished_at") <= time(&queued[1], "started_at"), "one after the other");
+    }
 }

@@ -78,6 +78,7 @@ fn submit_while_away(trio: &mut Trio) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_secret_is_set_changed_shared_and_removed() {
     let trio = Trio::start(COMMANDS);
     let [attic, barn, cellar] = &trio.nodes[..] else { unreachable!() };
@@ -153,6 +154,7 @@ fn phones_and_devices_whose_owners_refuse_get_no_secret() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_secret_file_is_private_and_never_comes_back() {
     let (dir, here) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     // No node runs: each command starts its own.

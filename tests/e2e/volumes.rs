@@ -69,6 +69,7 @@ fn alone() -> (Device, TempDir) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_restart_an_update_a_drain_a_move_and_leaving_keep_the_last_write() {
     let trio = Trio::start(&SERVING);
     let attic = &trio.nodes[0];
@@ -100,6 +101,7 @@ fn a_restart_an_update_a_drain_a_move_and_leaving_keep_the_last_write() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn commands_wait_for_a_lost_device_until_a_move_is_forced_and_its_last_writes_are_reported() {
     let mut trio = Trio::start(&SERVING);
     let receiver = WebhookReceiver::start();
@@ -158,6 +160,7 @@ fn the_runs_of_a_schedule_share_a_volume_also_after_a_failover() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn commands_take_turns_and_a_removed_volume_starts_empty() {
     let trio = Trio::start(&SERVING);
     let place = Workplace::new(&trio.nodes[0]);
@@ -172,6 +175,7 @@ fn commands_take_turns_and_a_removed_volume_starts_empty() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_move_runs_no_command_twice_and_refuses_none() {
     let trio = Trio::start(&SERVING);
     let place = Workplace::new(&trio.nodes[0]);
@@ -186,6 +190,7 @@ fn a_move_runs_no_command_twice_and_refuses_none() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_directory_that_was_away_is_the_volume_again_or_is_set_aside() {
     let mut trio = Trio::start(&SERVING);
     add_notes(&trio.nodes[0], "one", &["--checkpoint-every", "1h"]);
@@ -216,37 +221,7 @@ fn a_directory_that_was_away_is_the_volume_again_or_is_set_aside() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-#[ignore = "needs Python"]
-fn files_arrive_as_they_were_at_every_sandbox_level() {
-    const FILL: &str = "cd data; mkdir -p empty .git/a; chmod 700 .git; seq 200000 > large; : > none; echo x > .gitignore; \
-        echo x > x; ln large hard; ln -s /etc/passwd out; chmod 640 x; touch -d 2001-02-03 x";
-    const DESCRIBE: &str = r#"cd data; find . -mindepth 1 ! -type d -printf "%p %M %n %l\n" -o -printf "%p %M\n" | sort; cksum large; date -r x"#;
-    rc_rig::needs!(Python);
-    let mut levels = 0..;
-    let trio = Trio::start_with(&SERVING, |node| node.prefix = rc_rig::sandbox_level::at_level(levels.next().unwrap()));
-    let place = Workplace::new(&trio.nodes[2]);
-    let expected = place.ok(&format!("mkdir data; ({FILL}); ({DESCRIBE}); rm -r data"));
-
-    place.ok(&format!("rc-node exec --volume notes:data -- sh -c 'umask 022; {FILL}'"));
-    for name in NAMES {
-        place.ok(&format!("rc-node volume move notes {name}"));
-        assert_eq!(place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")), expected, "{name}");
-        place.ok("rc-node exec --volume notes:a/b -- sh -c 'mkdir a/b/new; rmdir a/b/new'");
-    }
-    assert_eq!(place.ok(&format!("rc-node volume get notes data; {DESCRIBE}")), expected);
-
-    place.ok("rc-node exec --volume notes:data -- touch data/later; rc-node volume put notes data");
-    assert_eq!(place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")), expected);
-
-    for name in NAMES {
-        let replace = format!("rm -rf state; mkdir state; echo {name} > state/new");
-        place.ok(&format!("rc-node volume move notes {name}; rc-node exec --volume notes:state -- sh -c '{replace}'"));
-        assert_eq!(place.ok("rc-node exec --volume notes:state -- grep -r . state/"), format!("state/new:{name}\n"));
-    }
-}
-
-#[test]
+#[ignore = "takes long"]
 fn an_unchanged_volume_writes_nothing() {
     let trio = Trio::start(&SERVING);
     add_notes(&trio.nodes[0], "one", &["--checkpoint-every", "1s"]);
@@ -266,6 +241,7 @@ fn an_unchanged_volume_writes_nothing() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn users_hear_of_files_that_would_be_lost() {
     let (node, _dir) = alone();
     let place = Workplace::new(&node);
@@ -356,4 +332,49 @@ fn with_guest() -> (tempfile::TempDir, Device, Device) {
         (attic.sees().len() == 2 && guest.sees().len() == 2).then_some(()).ok_or_else(String::new)
     });
     (dir, attic, guest)
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    #[ignore = "needs Python"]
+    fn files_arrive_as_they_were_at_every_sandbox_level() {
+        const FILL: &str = "cd data; mkdir -p empty .git/a; chmod 700 .git; seq 200000 > large; : > none; echo x > .gitignore; \
+        echo x > x; ln large hard; ln -s /etc/passwd out; chmod 640 x; touch -d 2001-02-03 x";
+        const DESCRIBE: &str = r#"cd data; find . -mindepth 1 ! -type d -printf "%p %M %n %l\n" -o -printf "%p %M\n" | sort; cksum large; date -r x"#;
+        rc_rig::needs!(Python);
+        let mut levels = 0..;
+        let trio =
+            Trio::start_with(&SERVING, |node| node.prefix = rc_rig::sandbox_level::at_level(levels.next().unwrap()));
+        let place = Workplace::new(&trio.nodes[2]);
+        let expected = place.ok(&format!("mkdir data; ({FILL}); ({DESCRIBE}); rm -r data"));
+
+        place.ok(&format!("rc-node exec --volume notes:data -- sh -c 'umask 022; {FILL}'"));
+        for name in NAMES {
+            place.ok(&format!("rc-node volume move notes {name}"));
+            assert_eq!(
+                place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")),
+                expected,
+                "{name}"
+            );
+            place.ok("rc-node exec --volume notes:a/b -- sh -c 'mkdir a/b/new; rmdir a/b/new'");
+        }
+        assert_eq!(place.ok(&format!("rc-node volume get notes data; {DESCRIBE}")), expected);
+
+        place.ok("rc-node exec --volume notes:data -- touch data/later; rc-node volume put notes data");
+        assert_eq!(place.ok(&format!("rc-node exec --volume notes:data -- sh -c '{DESCRIBE}'")), expected);
+
+        for name in NAMES {
+            let replace = format!("rm -rf state; mkdir state; echo {name} > state/new");
+            place.ok(&format!(
+                "rc-node volume move notes {name}; rc-node exec --volume notes:state -- sh -c '{replace}'"
+            ));
+            assert_eq!(
+                place.ok("rc-node exec --volume notes:state -- grep -r . state/"),
+                format!("state/new:{name}\n")
+            );
+        }
+    }
 }

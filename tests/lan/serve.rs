@@ -26,36 +26,6 @@ fn ask(lan: &Lan, host: usize, forward: &OpenForward) -> (usize, String) {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn a_service_answers_again_after_a_kill_and_after_a_pulled_cable() {
-    let mut lan = Lan::cluster(3, &SERVING);
-    let began = Instant::now();
-    must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--exclude-devices", NAMES[0]]));
-    let (start, forward) = (began.elapsed(), OpenForward::on(&lan.devices[0]));
-    for loss in ["kill", "cable"] {
-        let (holder, _) = ask(&lan, 0, &forward);
-        ready_on(&lan.devices[3 - holder], 1);
-        let began = Instant::now();
-        if loss == "kill" {
-            lan.devices[holder].kill()
-        } else {
-            lan.net.link_down(holder)
-        }
-        assert_eq!(ask(&lan, 0, &forward).0, 3 - holder);
-        note(&format!("{loss}: a service answers after {:?}; adding it took {start:?}", began.elapsed()));
-        if loss == "kill" {
-            lan.start(&[holder]);
-            lan.all_see_all();
-        }
-    }
-    // The holder cannot tell the loss of the last other device from its own.
-    let (last, _) = ask(&lan, 0, &forward);
-    lan.net.link_down(0);
-    lan.see_each_other(&[last], PATIENCE);
-    assert_eq!(ask(&lan, last, &OpenForward::on(&lan.devices[last])).0, last);
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn each_side_of_a_split_serves_and_the_newest_revision_stays() {
     let lan = Lan::cluster(4, &SERVING);
     must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--replicas", "2"]));
@@ -185,4 +155,38 @@ fn a_late_goodbye_from_another_port_takes_no_name_away() {
         assert!(said.out.trim_end().ends_with(&format!("{address}:8000")), "{said:?}");
     });
     phone.run(&format!("python3 android.py {address} || python3 android.py {address}"));
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_service_answers_again_after_a_kill_and_after_a_pulled_cable() {
+        let mut lan = Lan::cluster(3, &SERVING);
+        let began = Instant::now();
+        must(&lan.devices[0], &add_web(&lan.devices[0], "one", &["--exclude-devices", NAMES[0]]));
+        let (start, forward) = (began.elapsed(), OpenForward::on(&lan.devices[0]));
+        for loss in ["kill", "cable"] {
+            let (holder, _) = ask(&lan, 0, &forward);
+            ready_on(&lan.devices[3 - holder], 1);
+            let began = Instant::now();
+            if loss == "kill" {
+                lan.devices[holder].kill()
+            } else {
+                lan.net.link_down(holder)
+            }
+            assert_eq!(ask(&lan, 0, &forward).0, 3 - holder);
+            note(&format!("{loss}: a service answers after {:?}; adding it took {start:?}", began.elapsed()));
+            if loss == "kill" {
+                lan.start(&[holder]);
+                lan.all_see_all();
+            }
+        }
+        // The holder cannot tell the loss of the last other device from its own.
+        let (last, _) = ask(&lan, 0, &forward);
+        lan.net.link_down(0);
+        lan.see_each_other(&[last], PATIENCE);
+        assert_eq!(ask(&lan, last, &OpenForward::on(&lan.devices[last])).0, last);
+    }
 }

@@ -119,30 +119,6 @@ fn the_first_device_supplies_one_that_lacks_the_program() {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, wget and tmux"]
-fn the_uninstall_steps_of_the_manual_leave_no_file_and_keep_the_volumes() {
-    rc_rig::needs!(Program("wget"));
-    let users = Newcomers::new(2);
-    let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
-    barn.run_as_root("umount /usr/local/bin/rc-node");
-    attic.run("rc-node setup --yes");
-    users.screens[0].enter("rc-node invite --serve");
-    users.shown_after(0, "serving for");
-    barn.run(&format!("(wget {} --yes", users.shown_after(0, "(wget ")));
-    attic.run("rc-node exec --only-device barn --volume notes:data -- sh -c 'echo kept >data/note'");
-
-    let page = rc_rig::manual::read(repository(), "install");
-    let (_, section) = page.split_once("\n## Uninstall\n").expect("a section");
-    let blocks = Vec::from_iter(section.split("```sh\n").skip(1).filter_map(|text| text.split("```").next()));
-    let [leave, delete_data, .., remove_program] = blocks[..] else { panic!("{section}") };
-    let remove_program = remove_program.lines().find(|line| line.ends_with("# install script")).expect("a line");
-    barn.run(&format!("set -e; PATH=~/.local/bin:$PATH\n{leave}{delete_data}{remove_program}"));
-
-    assert_eq!(barn.run("find ~ /tmp -user user ! -type d"), "");
-    assert_eq!(attic.run("rc-node exec --volume notes:data -- cat data/note"), "kept");
-}
-
-#[test]
 #[ignore = "needs root, the tools of a LAN, convert and tmux"]
 fn after_setup_a_phone_has_the_usual_programs_and_comes_back_when_android_kills_it() {
     rc_rig::needs!(Program("convert"));
@@ -202,4 +178,32 @@ fn setup_asks_once_and_sees_a_cluster_a_namesake_and_a_missing_sandbox() {
     );
     attic.run("rc-node exec --only-device barn -- true");
     assert_eq!(attic.run("rc-node peers -o id").lines().count(), 2);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, wget and tmux"]
+    fn the_uninstall_steps_of_the_manual_leave_no_file_and_keep_the_volumes() {
+        rc_rig::needs!(Program("wget"));
+        let users = Newcomers::new(2);
+        let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
+        barn.run_as_root("umount /usr/local/bin/rc-node");
+        attic.run("rc-node setup --yes");
+        users.screens[0].enter("rc-node invite --serve");
+        users.shown_after(0, "serving for");
+        barn.run(&format!("(wget {} --yes", users.shown_after(0, "(wget ")));
+        attic.run("rc-node exec --only-device barn --volume notes:data -- sh -c 'echo kept >data/note'");
+
+        let page = rc_rig::manual::read(repository(), "install");
+        let (_, section) = page.split_once("\n## Uninstall\n").expect("a section");
+        let blocks = Vec::from_iter(section.split("```sh\n").skip(1).filter_map(|text| text.split("```").next()));
+        let [leave, delete_data, .., remove_program] = blocks[..] else { panic!("{section}") };
+        let remove_program = remove_program.lines().find(|line| line.ends_with("# install script")).expect("a line");
+        barn.run(&format!("set -e; PATH=~/.local/bin:$PATH\n{leave}{delete_data}{remove_program}"));
+
+        assert_eq!(barn.run("find ~ /tmp -user user ! -type d"), "");
+        assert_eq!(attic.run("rc-node exec --volume notes:data -- cat data/note"), "kept");
+    }
 }

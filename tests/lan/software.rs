@@ -47,52 +47,6 @@ fn waits_for(device: &Device, id: &str, words: &str) {
     });
 }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
-fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
-    rc_rig::needs!(PackageManagers);
-    let mut lan = Lan::new(3, Family::Both);
-    let channel = channel_at(&lan, 0);
-    use_channel(&mut lan, 0, &channel);
-    lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
-    lan.hosts[1].limit_home(16);
-    lan.start_cluster(|name| allow(if name == "attic" { "software" } else { "command,software" }));
-    lan.hosts[2].run("rc-node policy pause");
-    let id = submit(&lan.devices[0], "hello large", "hello", &[]);
-    waits_for(&lan.devices[0], &id, "no device can get the software; barn: ");
-    assert!(lan.hosts[2].traffic().received < 4 << 20 && !lan.devices[2].log().contains("installed software"));
-    lan.hosts[2].run("rc-node policy resume");
-    assert_eq!(output(&lan.devices[0], &id), ("hello 2.0".to_owned(), "cellar".to_owned()));
-
-    lan.hosts[1].limit_home(4_000);
-    let id = submit(&lan.devices[0], "hello large", "hello", &["--only-device", "barn"]);
-    assert_eq!(output(&lan.devices[0], &id).0, "hello 2.0");
-    assert_eq!((channel.downloads("hello"), channel.downloads("large")), (1, 1));
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN, micromamba and uv"]
-fn after_a_split_one_lock_counts() {
-    rc_rig::needs!(PackageManagers);
-    let mut lan = Lan::new(2, Family::Both);
-    let channels = [0, 1].map(|host| channel_at(&lan, host));
-    channels[0].control(&["hide -2.0-"]);
-    (0..2).for_each(|host| use_channel(&mut lan, host, &channels[host]));
-    lan.start_cluster(|_| allow("command,software"));
-    let versions = |lan: &Lan| {
-        [0, 1].map(|host| {
-            let device = &lan.devices[host];
-            output(device, &submit(device, "hello", "hello", &["--only-device", &device.name])).0
-        })
-    };
-    lan.net.split(&[0], &[1]);
-    (0..2).for_each(|host| _ = lan.see_each_other(&[host], PATIENCE));
-    assert_eq!(versions(&lan), ["hello 1.0", "hello 2.0"]);
-    lan.net.heal();
-    lan.all_see_all();
-    assert_eq!(versions(&lan), ["hello 1.0"; 2]);
-}
-
 mod slow {
     use super::*;
 
@@ -132,5 +86,51 @@ mod slow {
         let id = submit(&lan.devices[1], "large hello", "hello", &["--only-device", "den"]);
         assert_eq!(output(&lan.devices[1], &id).0, "hello 2.0");
         assert!(lan.hosts[3].traffic().received - before > 4 << 20, "the packages came from cellar");
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, micromamba and uv"]
+    fn after_a_split_one_lock_counts() {
+        rc_rig::needs!(PackageManagers);
+        let mut lan = Lan::new(2, Family::Both);
+        let channels = [0, 1].map(|host| channel_at(&lan, host));
+        channels[0].control(&["hide -2.0-"]);
+        (0..2).for_each(|host| use_channel(&mut lan, host, &channels[host]));
+        lan.start_cluster(|_| allow("command,software"));
+        let versions = |lan: &Lan| {
+            [0, 1].map(|host| {
+                let device = &lan.devices[host];
+                output(device, &submit(device, "hello", "hello", &["--only-device", &device.name])).0
+            })
+        };
+        lan.net.split(&[0], &[1]);
+        (0..2).for_each(|host| _ = lan.see_each_other(&[host], PATIENCE));
+        assert_eq!(versions(&lan), ["hello 1.0", "hello 2.0"]);
+        lan.net.heal();
+        lan.all_see_all();
+        assert_eq!(versions(&lan), ["hello 1.0"; 2]);
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, micromamba and uv"]
+    fn a_full_disk_lets_another_device_install_and_a_paused_one_does_not() {
+        rc_rig::needs!(PackageManagers);
+        let mut lan = Lan::new(3, Family::Both);
+        let channel = channel_at(&lan, 0);
+        use_channel(&mut lan, 0, &channel);
+        lan.hosts[1..].iter().for_each(|host| host.hide("micromamba"));
+        lan.hosts[1].limit_home(16);
+        lan.start_cluster(|name| allow(if name == "attic" { "software" } else { "command,software" }));
+        lan.hosts[2].run("rc-node policy pause");
+        let id = submit(&lan.devices[0], "hello large", "hello", &[]);
+        waits_for(&lan.devices[0], &id, "no device can get the software; barn: ");
+        assert!(lan.hosts[2].traffic().received < 4 << 20 && !lan.devices[2].log().contains("installed software"));
+        lan.hosts[2].run("rc-node policy resume");
+        assert_eq!(output(&lan.devices[0], &id), ("hello 2.0".to_owned(), "cellar".to_owned()));
+
+        lan.hosts[1].limit_home(4_000);
+        let id = submit(&lan.devices[0], "hello large", "hello", &["--only-device", "barn"]);
+        assert_eq!(output(&lan.devices[0], &id).0, "hello 2.0");
+        assert_eq!((channel.downloads("hello"), channel.downloads("large")), (1, 1));
     }
 }

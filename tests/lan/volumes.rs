@@ -152,20 +152,6 @@ fn a_command_can_clear_the_disk_that_its_volume_has_filled() {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn one_changed_row_sends_a_few_pieces_and_no_change_sends_nothing() {
-    rc_rig::needs!(Python);
-    let lan = Lan::cluster(3, &SERVING);
-    let database = ServedDatabase::start(&lan, 20);
-    // Two copies of the piece with the row, and of that with the header.
-    let (sent, _) = database.change_row(10_000);
-    assert!(sent < 1_500_000.0, "{sent}");
-    // The devices still tell each other that they are there.
-    let [sent, _] = at_rest(&lan, 3);
-    assert!(sent < 100_000.0, "{sent}");
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_power_cut_loses_no_completed_command() {
     let mut lan = Lan::new(1, Family::Both);
     let home = crate::testbed::host::HOME;
@@ -324,5 +310,19 @@ mod slow {
             let now = all.rows(kind, "");
             assert!(now.is_superset(&kept) && now.is_disjoint(&aside), "{kind}");
         }
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn one_changed_row_sends_a_few_pieces_and_no_change_sends_nothing() {
+        rc_rig::needs!(Python);
+        let lan = Lan::cluster(3, &SERVING);
+        let database = ServedDatabase::start(&lan, 20);
+        // Two copies of the piece with the row, and of that with the header.
+        let (sent, _) = database.change_row(10_000);
+        assert!(sent < 1_500_000.0, "{sent}");
+        // The devices still tell each other that they are there.
+        let [sent, _] = at_rest(&lan, 3);
+        assert!(sent < 100_000.0, "{sent}");
     }
 }

@@ -13,6 +13,7 @@ fn titles(node: &Device, topics: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_program_that_is_ready_between_its_crashes_is_failing_everywhere() {
     let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());
     let attic = &trio.nodes[0];
@@ -55,6 +56,7 @@ fn a_full_store_has_the_same_words_everywhere() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_removal_names_what_it_breaks_and_nothing_else() {
     let mut trio = Trio::start(&SERVING);
     let attic = &trio.nodes[0];

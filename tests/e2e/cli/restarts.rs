@@ -130,38 +130,6 @@ fn every_waiting_verb_says_once_that_its_node_stays_away() {
 }
 
 #[test]
-fn output_that_was_printed_while_the_node_was_away_arrives_whole() {
-    let mut trio = Trio::start(&["--allow", "command", "--max-concurrent-tasks", "2"]);
-    // The second command has printed nothing when the node dies.
-    let jobs = [("early", "echo 0; sleep 4"), ("late", "sleep 4; echo 0")];
-    let waiting = jobs.map(|(name, beginning)| {
-        let job = format!("{beginning}; seq 200000; sleep 12; echo 200001");
-        let exec = trio.nodes[0].command(&["exec", "--name", name, "--only-device", "barn", "--", "sh", "-c", &job]);
-        std::thread::spawn(|| finish(exec, b""))
-    });
-    let printed = |trio: &Trio, name: &str, row: &str| {
-        Workplace::new(&trio.nodes[1]).ok(&format!("until rc-node logs {name} | grep -qx {row}; do sleep 0.2; done"));
-    };
-
-    printed(&trio, "early", "0");
-    until("the second command runs", PATIENCE, || match trio.nodes[1].show("late")? {
-        task if task["status"] == "running" => Ok(()),
-        task => Err(task.to_string()),
-    });
-    trio.nodes[0].kill();
-    for (name, _) in jobs {
-        printed(&trio, name, "200000");
-    }
-    trio.nodes[0].start();
-
-    for thread in waiting {
-        let said = thread.join().expect("it has not panicked");
-        assert_eq!(said.code, 0, "{}", said.err);
-        assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
-    }
-}
-
-#[test]
 fn an_upload_goes_on_after_a_restart() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
@@ -180,6 +148,7 @@ fn an_upload_goes_on_after_a_restart() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_restart_waits_for_input_from_a_pipe() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
@@ -223,4 +192,43 @@ fn beside_an_outdated_node_a_verb_says_to_restart_it_and_stop_works() {
     }
     node.say(&["stop"]);
     assert_eq!(outdated.join().expect("no panic"), ["/v1/cluster", "/v1/cluster", "/v1/shutdown"]);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn output_that_was_printed_while_the_node_was_away_arrives_whole() {
+        let mut trio = Trio::start(&["--allow", "command", "--max-concurrent-tasks", "2"]);
+        // The second command has printed nothing when the node dies.
+        let jobs = [("early", "echo 0; sleep 4"), ("late", "sleep 4; echo 0")];
+        let waiting = jobs.map(|(name, beginning)| {
+            let job = format!("{beginning}; seq 200000; sleep 12; echo 200001");
+            let exec =
+                trio.nodes[0].command(&["exec", "--name", name, "--only-device", "barn", "--", "sh", "-c", &job]);
+            std::thread::spawn(|| finish(exec, b""))
+        });
+        let printed = |trio: &Trio, name: &str, row: &str| {
+            Workplace::new(&trio.nodes[1])
+                .ok(&format!("until rc-node logs {name} | grep -qx {row}; do sleep 0.2; done"));
+        };
+
+        printed(&trio, "early", "0");
+        until("the second command runs", PATIENCE, || match trio.nodes[1].show("late")? {
+            task if task["status"] == "running" => Ok(()),
+            task => Err(task.to_string()),
+        });
+        trio.nodes[0].kill();
+        for (name, _) in jobs {
+            printed(&trio, name, "200000");
+        }
+        trio.nodes[0].start();
+
+        for thread in waiting {
+            let said = thread.join().expect("it has not panicked");
+            assert_eq!(said.code, 0, "{}", said.err);
+            assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
+        }
+    }
 }

@@ -91,16 +91,19 @@ fn compare_line(line: &str) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn exec() {
     compare_line("rc-node exec FLAGS --out '**' -- sh -e job.sh");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn exec_with_absolute_paths() {
     compare_line("rc-node exec --in $PWD:. --data $PWD/album --out '**' -- sh -e job.sh");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn exec_from_a_sibling_directory() {
     compare_line(
         "cd ../shared; rc-node exec --in ../here --data ../here/album --out ../here/out/ -- sh -c 'test -d ../here/album && cd ../here && sh -e job.sh'",
@@ -108,6 +111,7 @@ fn exec_from_a_sibling_directory() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn submit() {
     compare_line(
         "rc-node submit command -p 'command=sh -e job.sh' FLAGS --out out/ --wait; rc-node result last --out .",
@@ -115,16 +119,19 @@ fn submit() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn map() {
     compare_line("rc-node map FLAGS 'sh -e job.sh {}' $PWD/inbox/go");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn map_from_a_sibling_directory() {
     compare_line("cd ../shared; rc-node map --in ../here --data ../here/album 'cd ../here && sh -e job.sh {}' file");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn watch() {
     compare(|place| {
         let log = tempfile::NamedTempFile::new().expect("a temporary file");
@@ -139,16 +146,19 @@ fn watch() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn batch() {
     compare_line("rc-node batch submit --array 1 FLAGS --out '**' --wait -- sh -e job.sh");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn flow() {
     compare_line("rc-node flow run flow.json --wait; rc-node batch files last");
 }
 
 #[test]
+#[ignore = "takes long"]
 fn schedule() {
     compare_line(
         "rc-node schedule add job @yearly FLAGS --out out/ -- sh -e job.sh; id=$(rc-node schedule run job)
@@ -165,6 +175,7 @@ fn python() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn mcp() {
     compare(|place| {
         // An assistant gets nothing through a link that leads out of a directory, so it names the targets.

@@ -5,6 +5,7 @@ use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
 
 #[test]
+#[ignore = "takes long"]
 fn a_log_that_is_fetched_in_parts_has_each_line_once() {
     crate::files::here::in_folder(|place| {
         for (flags, dir) in [("--out log", ""), ("--here", "."), ("--here --idempotency-key k", "$PWD")] {

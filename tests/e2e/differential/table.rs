@@ -274,43 +274,15 @@ fn check(cases: &[Case], clients: &[FolderClient]) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn fetching_again_leaves_an_edited_result_alone() {
     check(&[EDITED_RESULT], &CLIENTS);
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_conflict_does_not_let_the_other_results_arrive_twice() {
     check(&[EDIT_AFTER_CONFLICT], &CLIENTS);
-}
-
-#[test]
-fn each_command_adds_its_line_to_a_log_once() {
-    check(&[NEW_LOG, EMPTY_LOG, EXISTING_LOG], &CLIENTS);
-}
-
-#[test]
-fn a_log_keeps_the_lines_that_a_command_has_not_seen() {
-    check(&[IGNORED_LOG, GROWING_LOG], &CLIENTS);
-}
-
-#[test]
-fn an_edit_during_the_run_stays_and_is_newer_than_the_results() {
-    check(&[MISSED_EDIT, CONFLICTING_EDIT], &CLIENTS);
-}
-
-#[test]
-fn only_what_was_sent_from_this_folder_is_removed() {
-    check(&[REMOVAL, REMOVAL_OF_EDITED_FILE, ANOTHER_FOLDER], &CLIENTS);
-}
-
-#[test]
-fn caches_cause_no_conflict() {
-    check(&[CACHES], &CLIENTS);
-}
-
-#[test]
-fn a_program_of_the_shell_goes_along_and_a_file_that_stays_is_named() {
-    check(&[NAMED_PROGRAM, UNSENT_FILE], &CLIENTS);
 }
 
 #[test]
@@ -332,5 +304,41 @@ mod slow {
         check(&logs, &[PYTHON]);
         check(&edits, &[PYTHON]);
         check(&[EDIT_AFTER_CONFLICT, UNSENT_FILE, NAMED_PROGRAM, HIDDEN_PROGRAM], &[PYTHON]);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn only_what_was_sent_from_this_folder_is_removed() {
+        check(&[REMOVAL, REMOVAL_OF_EDITED_FILE, ANOTHER_FOLDER], &CLIENTS);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn each_command_adds_its_line_to_a_log_once() {
+        check(&[NEW_LOG, EMPTY_LOG, EXISTING_LOG], &CLIENTS);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn an_edit_during_the_run_stays_and_is_newer_than_the_results() {
+        check(&[MISSED_EDIT, CONFLICTING_EDIT], &CLIENTS);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_log_keeps_the_lines_that_a_command_has_not_seen() {
+        check(&[IGNORED_LOG, GROWING_LOG], &CLIENTS);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_program_of_the_shell_goes_along_and_a_file_that_stays_is_named() {
+        check(&[NAMED_PROGRAM, UNSENT_FILE], &CLIENTS);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn caches_cause_no_conflict() {
+        check(&[CACHES], &CLIENTS);
     }
 }

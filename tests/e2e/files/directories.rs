@@ -68,6 +68,7 @@ fn a_directory_arrives_with_modes_dates_and_links_and_without_ignored_files() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn an_accepted_task_keeps_its_directory_when_the_submitter_dies() {
     let mut trio = Trio::start(&["--allow", "command"]);
     let home = tempfile::tempdir().expect("a temporary directory");
@@ -200,6 +201,7 @@ fn a_directory_beyond_the_limit_of_a_device_or_a_blob_that_is_none_fails_with_th
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_task_that_waits_for_a_directory_says_how_far_all_of_it_is() {
     let trio = Trio::start(&["--allow", "command", "--policy", "upload.max=200KiB"]);
     let home = tempfile::tempdir().expect("a temporary directory");

@@ -44,18 +44,6 @@ fn data_has_the_files_that_git_ignores() {
     assert_eq!(said, desk.run(&format!("echo \"{notice}\"; cat m/out m/in")));
 }
 
-#[test]
-#[ignore = "needs much CPU time"]
-fn the_later_parts_of_a_large_batch_keep_their_directory() {
-    let desk = NodeWithWorkDir::new();
-    desk.run("mkdir a b; echo 1 > a/x; echo 2 > b/x; rc-node policy pause");
-    desk.run("(yes a | head -n 10000; echo b) | rc-node batch submit --each-line --in {} -- ls || test $? = 7");
-    let root = desk.run("rc-node blob put b");
-    let list: serde_json::Value = desk.run("rc-node blob ls -o json").parse().expect("JSON");
-    let kept = list["blobs"].as_array().expect("a list").iter().find(|blob| blob["blob"] == root);
-    assert!(kept.is_some_and(|blob| blob["tasks"] == 1), "{root}: {list:#}");
-}
-
 /// Answers every request with this text, and returns its address.
 fn serve(text: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -131,6 +119,7 @@ fn a_url_is_data_in_a_flow_a_batch_and_map() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_schedule_keeps_its_directory_beyond_grace_pruning_and_its_device() {
     let mut trio = Trio::start(&["--allow", "command", "--blobs-grace", "1s"]);
     let here = tempfile::tempdir().expect("a temporary directory");
@@ -212,4 +201,20 @@ fn data_is_not_a_part_of_the_directory_around_it() {
         assert!(task["payload"]["in"][0]["bytes"].as_u64().is_some_and(|bytes| bytes < 100_000), "{verb}: {task:#}");
     }
     assert_eq!(desk.run(&format!("rc-node {map}")), "");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn the_later_parts_of_a_large_batch_keep_their_directory() {
+        let desk = NodeWithWorkDir::new();
+        desk.run("mkdir a b; echo 1 > a/x; echo 2 > b/x; rc-node policy pause");
+        desk.run("(yes a | head -n 10000; echo b) | rc-node batch submit --each-line --in {} -- ls || test $? = 7");
+        let root = desk.run("rc-node blob put b");
+        let list: serde_json::Value = desk.run("rc-node blob ls -o json").parse().expect("JSON");
+        let kept = list["blobs"].as_array().expect("a list").iter().find(|blob| blob["blob"] == root);
+        assert!(kept.is_some_and(|blob| blob["tasks"] == 1), "{root}: {list:#}");
+    }
 }

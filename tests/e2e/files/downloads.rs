@@ -132,34 +132,6 @@ fn assert_read(node: &Device, id: &str) {
 }
 
 #[test]
-fn many_tasks_on_all_devices_cause_one_download() {
-    let server = CountingServer::start();
-    let mut trio = Trio::start(&["--allow", "command,network_access", "--http-allow", &server.address]);
-    // The devices get these tasks at the same moment.
-    for path in ["/a.sh", "/b.sh", "/c.sh"] {
-        let said = trio.nodes[0].say(&["exec", "--all", "--data", &server.url(path), "--", &format!(".{path}")]);
-        assert_eq!((said.code, said.out.matches("| ran").count(), server.count(path)), (0, 3, 1), "{said:?}");
-    }
-
-    server.state.is_held.store(true, Ordering::Relaxed);
-    let url = server.url("/moved");
-    let ids: Vec<_> = (0..30).map(|n| submit(&trio.nodes[n % 2], &url, &["--only-device", NAMES[n % 3]])).collect();
-    for (node, id) in trio.nodes.iter().zip(&ids) {
-        until("it shows the download", PATIENCE, || match node.show(id)?.to_string() {
-            shown if shown.contains("downloading its data: 9") && shown.contains("B/s") => Ok(()),
-            shown => Err(shown),
-        });
-    }
-    server.state.is_held.store(false, Ordering::Relaxed);
-    ids.iter().for_each(|id| assert_read(&trio.nodes[0], id));
-
-    trio.nodes.iter_mut().for_each(Device::kill);
-    trio.nodes[1].start();
-    assert_eq!(exec(&trio.nodes[1], &url, "wc -c <moved").out, format!("{LARGE_BYTES}\n"));
-    assert_eq!([server.count("/moved"), server.count("/large")], [1, 1]);
-}
-
-#[test]
 fn a_download_reaches_the_task_of_a_guest_and_a_worker_only_device() {
     let server = CountingServer::start();
     let flags = ["--allow", "command,network_access", "--http-allow", &server.address];
@@ -189,6 +161,7 @@ fn another_device_takes_over_from_one_that_dies() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_task_waits_for_the_only_device_that_may_download() {
     let server = CountingServer::start();
     let mut trio = Trio::start_with(&["--allow", "command"], |node| {
@@ -396,5 +369,38 @@ fn a_redirect_to_another_file_with_the_same_date_or_tag_is_noticed() {
             let said = exec(&node, &server.url(&format!("/latest/{kind}:d")), "cat d");
             assert_eq!(said.out, format!("/release/{kind}/{is_changed}"), "{said:?}");
         }
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn many_tasks_on_all_devices_cause_one_download() {
+        let server = CountingServer::start();
+        let mut trio = Trio::start(&["--allow", "command,network_access", "--http-allow", &server.address]);
+        // The devices get these tasks at the same moment.
+        for path in ["/a.sh", "/b.sh", "/c.sh"] {
+            let said = trio.nodes[0].say(&["exec", "--all", "--data", &server.url(path), "--", &format!(".{path}")]);
+            assert_eq!((said.code, said.out.matches("| ran").count(), server.count(path)), (0, 3, 1), "{said:?}");
+        }
+
+        server.state.is_held.store(true, Ordering::Relaxed);
+        let url = server.url("/moved");
+        let ids: Vec<_> = (0..30).map(|n| submit(&trio.nodes[n % 2], &url, &["--only-device", NAMES[n % 3]])).collect();
+        for (node, id) in trio.nodes.iter().zip(&ids) {
+            until("it shows the download", PATIENCE, || match node.show(id)?.to_string() {
+                shown if shown.contains("downloading its data: 9") && shown.contains("B/s") => Ok(()),
+                shown => Err(shown),
+            });
+        }
+        server.state.is_held.store(false, Ordering::Relaxed);
+        ids.iter().for_each(|id| assert_read(&trio.nodes[0], id));
+
+        trio.nodes.iter_mut().for_each(Device::kill);
+        trio.nodes[1].start();
+        assert_eq!(exec(&trio.nodes[1], &url, "wc -c <moved").out, format!("{LARGE_BYTES}\n"));
+        assert_eq!([server.count("/moved"), server.count("/large")], [1, 1]);
     }
 }

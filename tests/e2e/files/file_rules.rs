@@ -168,6 +168,7 @@ fn a_value_stays_a_value_in_every_verb() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn no_shell_runs_a_variable_or_a_result_of_a_flow() {
     on_node(|place| {
         let run = |script: &str, value: &str| {
@@ -424,30 +425,6 @@ fn a_batch_with_jobs_takes_turns_and_goes_on_after_a_failure() {
 
 #[test]
 #[ignore = "needs strace"]
-fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
-    rc_rig::needs!(Program("strace"));
-    on_node(|place| {
-        for (name, then, left) in [("removed", "rm {}", ""), ("edited", "sed -i s/^/x/ {}", "x1")] {
-            let map = format!("rc-node map --resume --delete 'cat {{}} >> all; {then}' a");
-            let mut cut_short = 0;
-            // The result is closed right after it has grown.
-            let calls = [("-e inject=fsync", 10), ("-e inject=syncfs", 3), ("-P $PWD/all -e inject=close", 3)];
-            for (at, nth) in (0..calls.len()).flat_map(|at| (1..=calls[at].1).map(move |nth| (at, nth))) {
-                let cd = format!("mkdir -p {name}{at}-{nth}; cd {name}{at}-{nth}");
-                let kill = format!("strace -f -o /dev/null {}:signal=KILL:when={nth}", calls[at].0);
-                let state =
-                    place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map} || true; cat all a | xargs"));
-                cut_short += usize::from(state.trim() == "0 1 1");
-                let state = place.ok(&format!("{cd}; {map}; cat all a | xargs"));
-                assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{at}-{nth}");
-            }
-            assert!(cut_short > 0, "no kill came between the two changes");
-        }
-    });
-}
-
-#[test]
-#[ignore = "needs strace"]
 fn a_map_that_is_killed_between_a_result_and_the_removal_of_its_input_is_resumed() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {
@@ -526,4 +503,32 @@ fn a_command_with_checkpoints_keeps_its_caches_out_of_the_project() {
         place.ok("rc-node exec --checkpoint state --in . --out . -- sh -c 'mkdir ~/.npm; touch ~/.npm/a ~/state/b'");
         assert_eq!(place.ok("find . -type f"), "./state/b\n");
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs strace"]
+    fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
+        rc_rig::needs!(Program("strace"));
+        on_node(|place| {
+            for (name, then, left) in [("removed", "rm {}", ""), ("edited", "sed -i s/^/x/ {}", "x1")] {
+                let map = format!("rc-node map --resume --delete 'cat {{}} >> all; {then}' a");
+                let mut cut_short = 0;
+                // The result is closed right after it has grown.
+                let calls = [("-e inject=fsync", 10), ("-e inject=syncfs", 3), ("-P $PWD/all -e inject=close", 3)];
+                for (at, nth) in (0..calls.len()).flat_map(|at| (1..=calls[at].1).map(move |nth| (at, nth))) {
+                    let cd = format!("mkdir -p {name}{at}-{nth}; cd {name}{at}-{nth}");
+                    let kill = format!("strace -f -o /dev/null {}:signal=KILL:when={nth}", calls[at].0);
+                    let state =
+                        place.ok(&format!("{cd}; echo 0 > all; echo 1 > a; {kill} {map} || true; cat all a | xargs"));
+                    cut_short += usize::from(state.trim() == "0 1 1");
+                    let state = place.ok(&format!("{cd}; {map}; cat all a | xargs"));
+                    assert_eq!(state.trim(), format!("0 1 {left}").trim(), "{name}{at}-{nth}");
+                }
+                assert!(cut_short > 0, "no kill came between the two changes");
+            }
+        });
+    }
 }

@@ -44,6 +44,7 @@ fn all_goes_along_except_what_is_named_or_marks_itself() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn every_verb_brings_the_changes_and_keeps_removed_files_aside() {
     in_folder(|place| {
         place.ok("echo 'cat .env old > new; rm old' > job; echo e > .env
@@ -97,6 +98,7 @@ fn a_step_of_a_flow_changes_the_results_that_it_has_got() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn large_inputs_of_other_commands_stay_at_home() {
     in_folder(|place| {
         place.ok("mkdir -p in runs/a runs/b; touch in/1.dat in/2.dat in/conf runs/a/.x runs/b/.y

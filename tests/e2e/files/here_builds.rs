@@ -68,21 +68,8 @@ fn compare(level: u8, clock: &str, projects: &[Project]) {
 
 #[test]
 #[ignore = "needs Python, make, ninja, cmake, go and faketime"]
-fn build_tools_do_what_they_do_locally() {
-    compare(2, "+0", &[MAKE, NINJA, CMAKE, CARGO, GO]);
-}
-
-#[test]
-#[ignore = "needs Python, make, ninja, cmake, go and faketime"]
 fn so_they_do_without_namespaces() {
     compare(1, "+0", &[CMAKE, CARGO]);
-}
-
-#[test]
-#[ignore = "needs Python, make, ninja, cmake, go and faketime"]
-fn so_they_do_with_a_wrong_clock() {
-    compare(2, "+3600", &[MAKE, NINJA, CARGO]);
-    compare(2, "-3600", &[MAKE, NINJA, CARGO]);
 }
 
 #[test]
@@ -98,26 +85,44 @@ fn a_folder_returns_to_its_device_and_its_caches() {
     assert_eq!(runs(""), "4 1\n", "a build tool would take this edit for older than its results");
 }
 
-#[test]
-fn only_changes_travel() {
-    let trio = Trio::start(&["--allow", "command"]);
-    let place = Workplace::new(&trio.nodes[0]);
-    let moved = || {
-        let status = trio.nodes[0].json(&["status"]);
-        ["blob_bytes_in", "blob_bytes_out"].iter().filter_map(|field| status[field].as_u64()).sum::<u64>()
-    };
-    for (edit, command, bytes_max) in [
-        ("head -c 6000000 /dev/urandom > db", "true", 7_000_000),
-        ("echo row >> db", "true", 600_000),
-        ("true", "echo row >> db", 600_000),
-        ("true", "head -c 3000000 /dev/urandom | split -b 10000", 4_000_000),
-        ("true", "true", 100_000),
-        // The folder grows so much that all of it gets longer packs.
-        ("true", "head -c 3500000 /dev/urandom | split -b 10000 - y", 4_500_000),
-        ("true", "true", 200_000),
-    ] {
-        let before = moved();
-        place.ok(&format!("{edit}; rc-node exec --here --only-device cellar -- sh -c '{command}'"));
-        assert!((1..bytes_max).contains(&(moved() - before)), "{edit}; {command}: {}", moved() - before);
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn only_changes_travel() {
+        let trio = Trio::start(&["--allow", "command"]);
+        let place = Workplace::new(&trio.nodes[0]);
+        let moved = || {
+            let status = trio.nodes[0].json(&["status"]);
+            ["blob_bytes_in", "blob_bytes_out"].iter().filter_map(|field| status[field].as_u64()).sum::<u64>()
+        };
+        for (edit, command, bytes_max) in [
+            ("head -c 6000000 /dev/urandom > db", "true", 7_000_000),
+            ("echo row >> db", "true", 600_000),
+            ("true", "echo row >> db", 600_000),
+            ("true", "head -c 3000000 /dev/urandom | split -b 10000", 4_000_000),
+            ("true", "true", 100_000),
+            // The folder grows so much that all of it gets longer packs.
+            ("true", "head -c 3500000 /dev/urandom | split -b 10000 - y", 4_500_000),
+            ("true", "true", 200_000),
+        ] {
+            let before = moved();
+            place.ok(&format!("{edit}; rc-node exec --here --only-device cellar -- sh -c '{command}'"));
+            assert!((1..bytes_max).contains(&(moved() - before)), "{edit}; {command}: {}", moved() - before);
+        }
+    }
+
+    #[test]
+    #[ignore = "needs Python, make, ninja, cmake, go and faketime"]
+    fn build_tools_do_what_they_do_locally() {
+        compare(2, "+0", &[MAKE, NINJA, CMAKE, CARGO, GO]);
+    }
+
+    #[test]
+    #[ignore = "needs Python, make, ninja, cmake, go and faketime"]
+    fn so_they_do_with_a_wrong_clock() {
+        compare(2, "+3600", &[MAKE, NINJA, CARGO]);
+        compare(2, "-3600", &[MAKE, NINJA, CARGO]);
     }
 }

@@ -104,6 +104,7 @@ fn a_folder_in_tmp_or_beside_a_grant_shares_a_mount_with_its_linked_directories(
 }
 
 #[test]
+#[ignore = "takes long"]
 fn finished_files_can_be_had_after_a_signal_or_a_timeout() {
     in_folder(|place| {
         let command = "-- sh -c 'echo 1 > epoch; echo saved; sleep 300'";

@@ -3,6 +3,7 @@
 use crate::files::here::{in_folder, says};
 
 #[test]
+#[ignore = "takes long"]
 fn a_failure_names_the_file_that_has_stayed_and_no_flag_that_the_line_has() {
     in_folder(|place| {
         place.ok("mkdir d; touch 'd/a b'; echo 'echo job; cat \"$PWD/d/a b\"; exit 1' > job");

@@ -72,6 +72,7 @@ pub fn stop(mut child: Child) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn an_edit_that_is_saved_while_the_command_runs_stays() {
     let desk = NodeWithWorkDir::new();
     let mut notices = String::new();
@@ -122,6 +123,7 @@ fn a_colliding_result_is_kept_also_if_it_equals_the_file_that_went_along() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir p q; echo p > p/i; echo q > q/i; echo 1 > a; echo 2 > b; echo 'echo old' > tool.sh");
@@ -249,6 +251,7 @@ fn all_verbs_write_files_as_the_shell_does() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn nothing_is_missing_without_a_word() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir enc; echo 1 > a.wav; echo 2 > a.srt");

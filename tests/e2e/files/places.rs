@@ -153,28 +153,6 @@ for _ in range(19): print("row"); time.sleep(0.005)
 os.unlink(d + "/b.tmp"); print(os.path.exists("b.tmp")); time.sleep(0.5)"#;
 
 #[test]
-#[ignore = "needs sandbox level 2 and Python"]
-fn no_line_of_an_attempt_that_has_lost_files_is_printed() {
-    rc_rig::needs!(Program("python3"));
-    let dir = tempfile::tempdir().unwrap();
-    let node = node_with_grant(&dir);
-    let place = Workplace::new(&node);
-
-    // The search for lost files takes long in this folder.
-    place.ok("mkdir -p top/app/many; cd top/app; touch b.tmp; cd many; seq 20000 | xargs touch");
-    let exec = format!("export HOME=$PWD; cd top/app; rc-node exec --here --yes -- python3 -c '{DELETES_AMID_OUTPUT}'");
-    assert_eq!(place.ok(&exec), "row\n".repeat(20) + "True\n");
-
-    let empties = "rm -r sub; for name in ~/top/app/*; do unlink $name; done; test -e job.sh && echo kept || echo gone";
-    let [printed, left, said] = in_home_folder(&place, &format!("{empties}; sleep 1"));
-    assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{said}");
-
-    // The output that has waited is not lost if the attempt counts.
-    let [printed, left, said] = in_home_folder(&place, "test -d ~/top/app; rm -r *; echo empty; sleep 6; touch new");
-    assert_eq!([printed, left], ["empty", ".env new"], "{said}");
-}
-
-#[test]
 #[ignore = "needs sandbox level 2"]
 fn a_command_that_empties_its_own_directory_runs_once_and_its_output_does_not_wait() {
     let dir = tempfile::tempdir().unwrap();
@@ -411,4 +389,33 @@ fn following_a_hint_puts_a_file_where_the_command_has_missed_it() {
     assert!(place.run("rc-node exec --data app.conf:/etc/a -- true").err.contains("--data ./app.conf:/etc/a"));
     let said = place.run("rc-node exec --data ./app.conf:/etc -- true");
     assert!(said.err.contains("cannot put a file at /etc, which is a directory"), "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs sandbox level 2 and Python"]
+    fn no_line_of_an_attempt_that_has_lost_files_is_printed() {
+        rc_rig::needs!(Program("python3"));
+        let dir = tempfile::tempdir().unwrap();
+        let node = node_with_grant(&dir);
+        let place = Workplace::new(&node);
+
+        // The search for lost files takes long in this folder.
+        place.ok("mkdir -p top/app/many; cd top/app; touch b.tmp; cd many; seq 20000 | xargs touch");
+        let exec =
+            format!("export HOME=$PWD; cd top/app; rc-node exec --here --yes -- python3 -c '{DELETES_AMID_OUTPUT}'");
+        assert_eq!(place.ok(&exec), "row\n".repeat(20) + "True\n");
+
+        let empties =
+            "rm -r sub; for name in ~/top/app/*; do unlink $name; done; test -e job.sh && echo kept || echo gone";
+        let [printed, left, said] = in_home_folder(&place, &format!("{empties}; sleep 1"));
+        assert_eq!([printed, left], ["kept", ".env a b.tmp"], "{said}");
+
+        // The output that has waited is not lost if the attempt counts.
+        let [printed, left, said] =
+            in_home_folder(&place, "test -d ~/top/app; rm -r *; echo empty; sleep 6; touch new");
+        assert_eq!([printed, left], ["empty", ".env new"], "{said}");
+    }
 }

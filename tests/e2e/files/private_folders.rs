@@ -63,6 +63,7 @@ fn meet(all: &[Device]) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_guest_gets_no_folder_result_or_work_directory_of_another() {
     let (_dir, mut all) = household();
     Workplace::new(&all[0]).ok("echo private1 >.env; rc-node serve add bot --here -- sleep 999
@@ -111,6 +112,7 @@ fn a_member_does_not_read_a_folder_for_the_schedule_of_a_guest() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_submitter_and_the_device_that_runs_a_task_get_its_files() {
     let (_dir, [attic, guest, _lent]) = household();
     // The guest's files equal the member's private results.

@@ -41,28 +41,6 @@ fn a_file_that_moves_to_a_view_of_its_folder_stays() {
 }
 
 #[test]
-#[ignore = "needs root, bindfs and Python"]
-fn a_file_that_python_moves_to_another_mount_point_of_its_folder_stays() {
-    rc_rig::needs!(Root, Program("bindfs"), Python);
-    let package = format!("{}/../node/python", env!("CARGO_MANIFEST_DIR"));
-    // Without the program, Python writes the results itself.
-    let alone =
-        "sent = _command.SentInputs; _command.SentInputs = lambda seen, **_: sent(seen, is_saved_by_program=False)";
-    let scripts = [
-        "Client().run(['mv', 'in/a', 'out/'], here=True)".to_owned(),
-        format!("{alone}; Client().run(['mv', 'in/a', 'out/'], here=True)"),
-        format!("{alone}; Client().run(['mv', 'out/a', 'in/'], here=True)"),
-        "Executor().submit(shutil.move, 'in/a', 'out/a').result()".to_owned(),
-    ];
-    let imports = "import shutil; from rc_node import Client, Executor, _command";
-    let scripts = scripts.map(|line| format!("PYTHONPATH={package} python3 -Bc \"{imports}; {line}\""));
-
-    for mount in ["mount --bind", "bindfs"] {
-        with_two_mount_points(mount, &scripts.each_ref().map(|script| (script.as_str(), "A")));
-    }
-}
-
-#[test]
 #[ignore = "needs root"]
 fn a_file_at_two_mount_points_is_edited_as_often_as_in_a_local_loop() {
     rc_rig::needs!(Root);
@@ -74,6 +52,7 @@ fn a_file_at_two_mount_points_is_edited_as_often_as_in_a_local_loop() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_file_with_hard_links_gets_the_lines_that_a_local_shell_adds() {
     let desk = NodeWithWorkDir::new();
     let cases = [
@@ -92,39 +71,6 @@ fn a_file_with_hard_links_gets_the_lines_that_a_local_shell_adds() {
         let printed =
             desk.run(&format!("mkdir {number}; cd {number}; {prepare}; {script}; test log -ef twin; sort log"));
         assert_eq!(printed, format!("0 {added}"), "{script}");
-    }
-}
-
-#[test]
-fn a_command_with_several_names_of_a_file_has_one_file() {
-    let desk = NodeWithWorkDir::new();
-    let prepare = "echo 0 > a; ln a b; ln -s a c; for n in $(seq 40); do ln a n$n; done";
-    let look = "for name in a b c n1; do test -e $name || continue; test $name -ef n1 && echo same; cat $name; done";
-    let each = |change: &str| format!("for name in {{}}; do {change}; done");
-    let cases = [
-        (each("echo x >> $name"), "a b"),
-        (each("echo x >> $name"), "a c"),
-        (each("echo x >> $name"), "$(seq -f n%g 40)"),
-        (each("wc -l < $name >> count; cat count >> $name"), "a b"),
-        (each("seq 2 > $name"), "a b"),
-        (each("sed -i s/0/1/ $name"), "a b"),
-        (each("sed -i s/0/1/ $name; break"), "a b"),
-        (each("sed -i s/0/1/ $name; break"), "a c"),
-    ];
-
-    for (number, (line, names)) in cases.iter().enumerate() {
-        let run = |client: &str, script: &str| {
-            desk.run(&format!("mkdir {number}{client}; cd {number}{client}; {prepare}; {script}; {look}"))
-        };
-        let typed = line.replace("{}", names);
-        let local = run("sh", &typed);
-        assert_eq!(run("map", &format!("rc-node map -N40 '{line}' {names}")), local, "{typed}");
-        assert_eq!(run("here", &format!("rc-node map --here -N40 '{line}' {names}")), local, "{typed}");
-
-        if let Some((one, other)) = names.split_once(' ').filter(|_| !names.contains('$')) {
-            let exec = format!("rc-node exec --in {one} --in {other} --out {one} --out {other} -- sh -c '{typed}'");
-            assert_eq!(run("exec", &exec), local, "{typed}");
-        }
     }
 }
 
@@ -150,49 +96,6 @@ fn additions_to_two_copies_of_a_file_count_twice_and_equal_rewrites_once() {
     for (number, (script, printed)) in cases.iter().enumerate() {
         let prepare = format!("mkdir {number}; cd {number}; echo 0 > a; ln a b; set -e");
         assert_eq!(desk.run(&format!("{prepare}; {script}; test a -ef b; cat a")), *printed, "{script}");
-    }
-}
-
-#[test]
-fn a_command_with_a_key_or_its_directory_changes_a_file_through_several_names_as_a_local_shell_does() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
-    node.start();
-    let place = Workplace::new(&node);
-
-    let lines = [
-        "echo x | tee -a a b",
-        "for name in a b c; do n=$(wc -l < $name); echo $n >> $name; done",
-        "echo 1 >> b; echo 2 >> a; echo 3 >> b",
-        "for name in a b; do grep -q x $name || echo x >> $name; done",
-        "for name in a b; do test -s $name || echo head >> $name; done",
-        "seq 0 1 | tee a b",
-        "truncate -s 10 a b",
-        "echo x >> a; echo x >> other",
-        "echo x >> a; touch a b; echo y >> a; sort -r -o a a",
-        "true >> a",
-    ];
-    let keyed = "rc-node exec --idempotency-key KEY --in a --in b --in c --in other --out '*' -- sh -c 'LINE'";
-    let clients = [
-        keyed.to_owned(),
-        format!("{keyed}; rc-node result last --out ."),
-        "rc-node exec --here --allow-network -- sh -c 'LINE'".to_owned(),
-        "rc-node exec --here --idempotency-key KEY --allow-network -- sh -c 'LINE'".to_owned(),
-    ];
-
-    for (number, line) in lines.iter().enumerate() {
-        let content = ["true", "echo 0"][number % 2];
-        let run = |name: &str, script: &str| {
-            let prepare = format!("mkdir {name}; cd {name}; {content} > a; ln a b; ln a c; cp a other; set -e");
-            place.ok(&format!("{prepare}; {{ {script}; }} >&2; test a -ef b -a a -ef c; tail a other; ls -A"))
-        };
-
-        let local = run(&format!("{number}-local"), line);
-        for (at, client) in clients.iter().enumerate() {
-            let name = format!("{number}-{at}");
-            let script = client.replace("KEY", &name).replace("LINE", line);
-            assert_eq!(run(&name, &script), local, "{script}");
-        }
     }
 }
 
@@ -272,4 +175,109 @@ fn watch_does_not_take_its_own_change_of_a_hard_link_for_a_new_file() {
     }
     crate::files::kept_files::stop(watching);
     assert_eq!(desk.run("cat in/a"), "0 x x");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_command_with_several_names_of_a_file_has_one_file() {
+        let desk = NodeWithWorkDir::new();
+        let prepare = "echo 0 > a; ln a b; ln -s a c; for n in $(seq 40); do ln a n$n; done";
+        let look =
+            "for name in a b c n1; do test -e $name || continue; test $name -ef n1 && echo same; cat $name; done";
+        let each = |change: &str| format!("for name in {{}}; do {change}; done");
+        let cases = [
+            (each("echo x >> $name"), "a b"),
+            (each("echo x >> $name"), "a c"),
+            (each("echo x >> $name"), "$(seq -f n%g 40)"),
+            (each("wc -l < $name >> count; cat count >> $name"), "a b"),
+            (each("seq 2 > $name"), "a b"),
+            (each("sed -i s/0/1/ $name"), "a b"),
+            (each("sed -i s/0/1/ $name; break"), "a b"),
+            (each("sed -i s/0/1/ $name; break"), "a c"),
+        ];
+
+        for (number, (line, names)) in cases.iter().enumerate() {
+            let run = |client: &str, script: &str| {
+                desk.run(&format!("mkdir {number}{client}; cd {number}{client}; {prepare}; {script}; {look}"))
+            };
+            let typed = line.replace("{}", names);
+            let local = run("sh", &typed);
+            assert_eq!(run("map", &format!("rc-node map -N40 '{line}' {names}")), local, "{typed}");
+            assert_eq!(run("here", &format!("rc-node map --here -N40 '{line}' {names}")), local, "{typed}");
+
+            if let Some((one, other)) = names.split_once(' ').filter(|_| !names.contains('$')) {
+                let exec = format!("rc-node exec --in {one} --in {other} --out {one} --out {other} -- sh -c '{typed}'");
+                assert_eq!(run("exec", &exec), local, "{typed}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_command_with_a_key_or_its_directory_changes_a_file_through_several_names_as_a_local_shell_does() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut node = device(&dir, "attic", &["--allow", "command,network_access"]);
+        node.start();
+        let place = Workplace::new(&node);
+
+        let lines = [
+            "echo x | tee -a a b",
+            "for name in a b c; do n=$(wc -l < $name); echo $n >> $name; done",
+            "echo 1 >> b; echo 2 >> a; echo 3 >> b",
+            "for name in a b; do grep -q x $name || echo x >> $name; done",
+            "for name in a b; do test -s $name || echo head >> $name; done",
+            "seq 0 1 | tee a b",
+            "truncate -s 10 a b",
+            "echo x >> a; echo x >> other",
+            "echo x >> a; touch a b; echo y >> a; sort -r -o a a",
+            "true >> a",
+        ];
+        let keyed = "rc-node exec --idempotency-key KEY --in a --in b --in c --in other --out '*' -- sh -c 'LINE'";
+        let clients = [
+            keyed.to_owned(),
+            format!("{keyed}; rc-node result last --out ."),
+            "rc-node exec --here --allow-network -- sh -c 'LINE'".to_owned(),
+            "rc-node exec --here --idempotency-key KEY --allow-network -- sh -c 'LINE'".to_owned(),
+        ];
+
+        for (number, line) in lines.iter().enumerate() {
+            let content = ["true", "echo 0"][number % 2];
+            let run = |name: &str, script: &str| {
+                let prepare = format!("mkdir {name}; cd {name}; {content} > a; ln a b; ln a c; cp a other; set -e");
+                place.ok(&format!("{prepare}; {{ {script}; }} >&2; test a -ef b -a a -ef c; tail a other; ls -A"))
+            };
+
+            let local = run(&format!("{number}-local"), line);
+            for (at, client) in clients.iter().enumerate() {
+                let name = format!("{number}-{at}");
+                let script = client.replace("KEY", &name).replace("LINE", line);
+                assert_eq!(run(&name, &script), local, "{script}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root, bindfs and Python"]
+    fn a_file_that_python_moves_to_another_mount_point_of_its_folder_stays() {
+        rc_rig::needs!(Root, Program("bindfs"), Python);
+        let package = format!("{}/../node/python", env!("CARGO_MANIFEST_DIR"));
+        // Without the program, Python writes the results itself.
+        let alone =
+            "sent = _command.SentInputs; _command.SentInputs = lambda seen, **_: sent(seen, is_saved_by_program=False)";
+        let scripts = [
+            "Client().run(['mv', 'in/a', 'out/'], here=True)".to_owned(),
+            format!("{alone}; Client().run(['mv', 'in/a', 'out/'], here=True)"),
+            format!("{alone}; Client().run(['mv', 'out/a', 'in/'], here=True)"),
+            "Executor().submit(shutil.move, 'in/a', 'out/a').result()".to_owned(),
+        ];
+        let imports = "import shutil; from rc_node import Client, Executor, _command";
+        let scripts = scripts.map(|line| format!("PYTHONPATH={package} python3 -Bc \"{imports}; {line}\""));
+
+        for mount in ["mount --bind", "bindfs"] {
+            with_two_mount_points(mount, &scripts.each_ref().map(|script| (script.as_str(), "A")));
+        }
+    }
 }

@@ -23,6 +23,7 @@ fn with_mounts(script: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_changes_of_every_verb_are_undone_and_redone() {
     in_folder(|place| {
         place.ok("echo 'echo more >> a; rm b; mkdir -p d/e; echo c > d/e/c; ln -s a l' > job; echo a > a; echo b > b

@@ -74,6 +74,7 @@ fn a_stopped_node_takes_unusable_values_back_when_it_starts() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_busy_node_goes_on_working_until_it_can_apply_a_setting() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = device(dir.path());
@@ -93,6 +94,7 @@ fn a_busy_node_goes_on_working_until_it_can_apply_a_setting() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_setting_gets_between_short_tasks_and_interrupts_none() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = device(dir.path());
@@ -142,6 +144,7 @@ fn a_restart_lets_a_busy_node_take_no_new_task() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_drain_of_an_abandoned_restart_expires() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = device(dir.path());

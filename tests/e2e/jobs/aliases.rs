@@ -19,36 +19,7 @@ fn batch(node: &Device, count: usize, task: &str, flags: &[&str]) -> String {
 }
 
 #[test]
-fn every_command_takes_a_name_or_a_key_also_after_a_restart() {
-    let mut trio = Trio::start(&[]);
-    let first = &trio.nodes[0];
-    let keyed = first.submit(&["echo", "--idempotency-key", "task-1", "--wait"]);
-    first.submit(&["echo", "--name", "task-1", "--wait"]);
-    first.submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
-    let newer = trio.nodes[1].submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
-    let batch = batch(first, 3, ECHO, &["--name", "sweep", "--idempotency-key", "k"]);
-    let check = |node: &Device| {
-        for (text, task) in [("task-1", &keyed), ("下载 u\u{308}/b,c", &newer)] {
-            for verb in ["show", "result", "wait"] {
-                assert_eq!(id(node, &[verb, text], "task_id"), *task, "{verb} {text} on {}", node.name);
-            }
-            assert_eq!(node.json(&["history", text])[0], node.json(&["history", task])[0]);
-            assert_eq!(["logs", "explain"].map(|verb| node.say(&[verb, text]).code), [0, 0]);
-        }
-        for text in ["sweep", "k"] {
-            assert_eq!(id(node, &["batch", "show", text], "batch_id"), batch);
-            assert_eq!(id(node, &["show", text], "batch_id"), batch);
-            assert_eq!(node.say(&["result", text]).out, node.say(&["batch", "results", text]).out);
-        }
-    };
-    trio.nodes.iter().for_each(check);
-    trio.nodes.iter_mut().for_each(Device::kill);
-    trio.nodes[0].start();
-    until("it has all", PATIENCE, || trio.nodes[0].show("task-1"));
-    assert_eq!(id(&trio.nodes[0], &["show", "task-1"], "task_id"), keyed);
-}
-
-#[test]
+#[ignore = "takes long"]
 fn a_task_is_found_from_a_device_that_does_not_store_it_among_many_newer_ones() {
     let trio = Trio::start(&[]);
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -111,4 +82,39 @@ fn a_name_that_several_have_changes_none_of_them() {
       try: give the id of the one that you mean
     "#);
     assert_eq!(id(node, &["batch", "show", "sweep"], "batch_id"), two);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn every_command_takes_a_name_or_a_key_also_after_a_restart() {
+        let mut trio = Trio::start(&[]);
+        let first = &trio.nodes[0];
+        let keyed = first.submit(&["echo", "--idempotency-key", "task-1", "--wait"]);
+        first.submit(&["echo", "--name", "task-1", "--wait"]);
+        first.submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
+        let newer = trio.nodes[1].submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
+        let batch = batch(first, 3, ECHO, &["--name", "sweep", "--idempotency-key", "k"]);
+        let check = |node: &Device| {
+            for (text, task) in [("task-1", &keyed), ("下载 u\u{308}/b,c", &newer)] {
+                for verb in ["show", "result", "wait"] {
+                    assert_eq!(id(node, &[verb, text], "task_id"), *task, "{verb} {text} on {}", node.name);
+                }
+                assert_eq!(node.json(&["history", text])[0], node.json(&["history", task])[0]);
+                assert_eq!(["logs", "explain"].map(|verb| node.say(&[verb, text]).code), [0, 0]);
+            }
+            for text in ["sweep", "k"] {
+                assert_eq!(id(node, &["batch", "show", text], "batch_id"), batch);
+                assert_eq!(id(node, &["show", text], "batch_id"), batch);
+                assert_eq!(node.say(&["result", text]).out, node.say(&["batch", "results", text]).out);
+            }
+        };
+        trio.nodes.iter().for_each(check);
+        trio.nodes.iter_mut().for_each(Device::kill);
+        trio.nodes[0].start();
+        until("it has all", PATIENCE, || trio.nodes[0].show("task-1"));
+        assert_eq!(id(&trio.nodes[0], &["show", "task-1"], "task_id"), keyed);
+    }
 }

@@ -10,6 +10,7 @@ use std::fmt::Write as _;
 use std::fs;
 
 #[test]
+#[ignore = "takes long"]
 fn thousands_of_tasks_are_one_request_and_failed_ones_are_listed_and_retried() {
     let tasks = amount(10_000_u64, 1_000);
     let a_tenth = tasks / 10;

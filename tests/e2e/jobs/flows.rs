@@ -89,6 +89,7 @@ fn a_template_is_kept_by_the_cluster_and_runs_on_any_device() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_failure_stops_only_the_tasks_that_depend_on_it() {
     let trio = Trio::start(&[]);
     let dir = tempfile::tempdir().expect("a directory");
@@ -195,6 +196,7 @@ fn an_output_that_was_cut_is_not_passed_on() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_flow_has_a_submitter_a_key_and_a_trace_as_a_whole() {
     let trio = Trio::start(&[]);
     let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
@@ -250,6 +252,7 @@ fn in_order(flow: &Value) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn many_tasks_that_wait_for_each_other_at_random_run_in_order() {
     let count = amount(1_000, 200);
     let trio = Trio::start(&[]);

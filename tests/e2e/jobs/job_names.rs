@@ -23,6 +23,7 @@ fn the_name_of_a_map_means_all_its_commands_and_retries() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_fresh_retry_is_a_part_of_the_job_that_it_mends() {
     in_folder(|place| {
         let json =

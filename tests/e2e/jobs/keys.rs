@@ -123,6 +123,7 @@ fn task_ids(answer: &Value) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn every_device_returns_the_task_of_a_key_and_refuses_another_request() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let nodes = five_devices(&dir);
@@ -160,6 +161,7 @@ fn every_device_returns_the_task_of_a_key_and_refuses_another_request() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_key_does_not_run_again_when_its_replica_set_has_vanished() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let nodes = five_devices(&dir);
@@ -187,6 +189,7 @@ fn a_key_does_not_run_again_when_its_replica_set_has_vanished() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_repeated_key_reports_its_copies_after_a_restart() {
     let mut trio = Trio::start(&[]);
     let long = format!("{:?}", "long".repeat(20_000));

@@ -36,71 +36,6 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-#[ignore = "needs much CPU time"]
-fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
-    let (mut trio, tasks) = (Trio::start(&["--keep-tasks", "50"]), 3 * PART + 10);
-    trio.nodes.iter().for_each(|node| assert_eq!(node.say(&["policy", "pause"]).code, 0));
-    let task = |n| match n {
-        _ if n == 2 * PART + 5 => ("python_eval", json!({ "expression": "1/0" })),
-        _ if n == tasks - 1 => ("echo", json!({ "n": "{{tasks.t1.result.n}}", "after": ["t1"] })),
-        _ => ("echo", json!({ "n": n })),
-    };
-    let accepted = post(&trio.nodes[0], "", &lines(tasks, task));
-    let (id, ids) = (text(&accepted["batch_id"]), accepted["task_ids"].as_array().expect("ids"));
-    assert_eq!((&accepted["total"], ids.len() as u64), (&json!(tasks), PART), "{accepted}");
-    let shown = trio.nodes[1].json(&["batch", "show", "sweep"]);
-    assert_eq!((&shown["by_status"], &shown["name"]), (&json!({ "waiting": tasks }), &json!("sweep")));
-    assert!(trio.nodes[0].json(&["status"])["tasks_open"].as_u64().expect("a count") <= PART, "the other parts wait");
-
-    trio.nodes[0].kill();
-    trio.nodes[1..].iter().for_each(|node| assert_eq!(node.say(&["policy", "resume"]).code, 0));
-    let said = trio.nodes[2].say(&["batch", "show", id, "--wait=300s", "-o", "json"]);
-    assert_eq!((said.code, counts(&said.json())), (9, [tasks, tasks - 1, 1, 0]), "{said:?}");
-    assert_eq!(said.json()["tasks"][0]["index"], 2 * PART + 5);
-    let page =
-        trio.nodes[1].get(&format!("/v1/batches/{id}?tasks=all&from={}&limit=200", 2 * PART - 1)).expect("a page");
-    let listed = page["tasks"].as_array().expect("tasks");
-    assert!(listed.iter().map(|task| task["index"].clone()).eq(2 * PART - 1..tasks), "{page}");
-    let ids = Vec::from_iter(listed.iter().rev().take(20).map(|task| text(&task["task_id"])));
-    let results = trio.nodes[2].json(&[&["wait"], &ids[..]].concat());
-    assert!(results.as_array().expect("results").iter().map(|result| text(&result["task_id"])).eq(ids), "{results}");
-    let last = listed.last().expect("a task");
-    assert_eq!(trio.nodes[1].result(text(&last["task_id"]), PATIENCE)["result"], json!({ "n": 1 }));
-    assert_eq!(trio.nodes[1].json(&["batch", "ls"]).as_array().map(Vec::len), Some(1), "it is one batch");
-    assert_eq!(trio.nodes[1].json(&["batch", "retry-failed", id])["tasks"], 1);
-}
-
-#[test]
-#[ignore = "needs much CPU time"]
-fn a_batch_in_parts_is_accepted_as_a_whole_once_and_cancelled_and_retried_as_one() {
-    let (trio, tasks) = (Trio::alone(), 2 * PART + 1);
-    let node = &trio.nodes[0];
-    let wrong = post(node, "", &lines(tasks, |n| (if n + 1 == tasks { "sleep" } else { "echo" }, json!({}))));
-    assert_eq!(wrong["detail"], format!("`tasks[{}].payload`: field `duration` is missing", tasks - 1));
-    assert_eq!(node.json(&["batch", "ls"]), json!([]));
-
-    assert_eq!(node.say(&["policy", "pause"]).code, 0);
-    let keyed =
-        |last: u64| post(node, "Idempotency-Key: k\r\n", &lines(tasks, |n| ("echo", json!({ "n": n == last }))));
-    let (first, again) = (keyed(tasks), keyed(tasks));
-    assert_eq!((&again["batch_id"], &again["task_ids"]), (&first["batch_id"], &first["task_ids"]), "{again}");
-    assert_eq!(keyed(tasks - 1)["code"], "key_conflict", "only the last task differs");
-    assert_eq!(node.json(&["batch", "cancel", "last"])["tasks"], tasks);
-    let said = node.say(&["batch", "show", "last", "--wait=60s", "-o", "json"]);
-    assert_eq!(counts(&said.json()), [tasks, 0, 0, tasks]);
-
-    let other = post(node, "", &lines(1, |_| ("echo", json!({}))));
-    assert_eq!(node.json(&["batch", "retry-failed", text(&first["batch_id"]), "--cancelled"])["tasks"], tasks);
-    assert_eq!(node.say(&["policy", "resume"]).code, 0);
-    assert_eq!(counts(&node.json(&["batch", "show", text(&first["batch_id"]), "--wait=300s"])), [tasks, tasks, 0, 0]);
-    assert_eq!(
-        node.json(&["batch", "show", "last"])["batch_id"],
-        other["batch_id"],
-        "later parts are not the last batch"
-    );
-}
-
-#[test]
 fn a_batch_with_a_key_is_not_cancelled_because_its_first_part_has_no_room() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--queue-max", "40"]);
@@ -141,6 +76,7 @@ fn one_command_takes_more_points_than_one_request_holds() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_barrier_between_groups_is_no_task_of_the_user() {
     let trio = Trio::alone();
     let (node, each) = (&trio.nodes[0], Vec::from_iter(0..110));
@@ -177,32 +113,110 @@ fn a_barrier_between_groups_is_no_task_of_the_user() {
     assert!(tasks[111..].iter().all(|task| Some(text(&task["started_at"])) >= first_ended), "{done}");
 }
 
-#[test]
-#[ignore = "needs much CPU time"]
-fn a_long_payload_that_is_only_passed_on_takes_a_few_times_its_length() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let config = dir.path().join("config.toml");
-    fs::write(&config, "[handlers.count]\ncommand = [\"wc\", \"-c\"]\n").expect("a file");
-    let mut node = device(&dir, "attic", &["--config", config.to_str().expect("text")]);
-    node.start();
-    let is_node = |process: &PathBuf| {
-        fs::read_to_string(process.join("cmdline")).is_ok_and(|line| line.contains(&*config.to_string_lossy()))
-    };
-    let process = fs::read_dir("/proc").expect("processes").flatten().map(|entry| entry.path()).find(is_node);
-    let peak_kb = || {
-        let status = fs::read_to_string(process.as_ref().expect("a node").join("status")).expect("it runs");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a line");
-        line.trim_end_matches("kB").trim().parse::<usize>().expect("a number")
-    };
-    let (before, rows) = (peak_kb(), format!("[{}0]", r#"{"a":1},"#.repeat(500_000)));
-    let submit = |task_type| {
-        finish(node.command(&["submit", task_type, "--payload", "-", "--wait", "-o", "json"]), rows.as_bytes())
-    };
-    let said = submit("echo");
-    assert_eq!(said.json()["result"].as_array().map(Vec::len), Some(500_001), "{}", said.err);
-    assert_eq!(submit("count").json()["result"], rows.len());
-    let refused = submit("sleep").json();
-    assert_eq!(refused["error"]["message"], "the payload has 1000002 values; the limit for `sleep` is 200000");
-    until("it is shown", PATIENCE, || node.show(text(&refused["task_id"])));
-    assert!((peak_kb() - before) * 1_000 < 20 * rows.len(), "{before} kB, then {} kB", peak_kb());
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn a_long_payload_that_is_only_passed_on_takes_a_few_times_its_length() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let config = dir.path().join("config.toml");
+        fs::write(&config, "[handlers.count]\ncommand = [\"wc\", \"-c\"]\n").expect("a file");
+        let mut node = device(&dir, "attic", &["--config", config.to_str().expect("text")]);
+        node.start();
+        let is_node = |process: &PathBuf| {
+            fs::read_to_string(process.join("cmdline")).is_ok_and(|line| line.contains(&*config.to_string_lossy()))
+        };
+        let process = fs::read_dir("/proc").expect("processes").flatten().map(|entry| entry.path()).find(is_node);
+        let peak_kb = || {
+            let status = fs::read_to_string(process.as_ref().expect("a node").join("status")).expect("it runs");
+            let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a line");
+            line.trim_end_matches("kB").trim().parse::<usize>().expect("a number")
+        };
+        let (before, rows) = (peak_kb(), format!("[{}0]", r#"{"a":1},"#.repeat(500_000)));
+        let submit = |task_type| {
+            finish(node.command(&["submit", task_type, "--payload", "-", "--wait", "-o", "json"]), rows.as_bytes())
+        };
+        let said = submit("echo");
+        assert_eq!(said.json()["result"].as_array().map(Vec::len), Some(500_001), "{}", said.err);
+        assert_eq!(submit("count").json()["result"], rows.len());
+        let refused = submit("sleep").json();
+        assert_eq!(refused["error"]["message"], "the payload has 1000002 values; the limit for `sleep` is 200000");
+        until("it is shown", PATIENCE, || node.show(text(&refused["task_id"])));
+        assert!((peak_kb() - before) * 1_000 < 20 * rows.len(), "{before} kB, then {} kB", peak_kb());
+    }
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
+        let (mut trio, tasks) = (Trio::start(&["--keep-tasks", "50"]), 3 * PART + 10);
+        trio.nodes.iter().for_each(|node| assert_eq!(node.say(&["policy", "pause"]).code, 0));
+        let task = |n| match n {
+            _ if n == 2 * PART + 5 => ("python_eval", json!({ "expression": "1/0" })),
+            _ if n == tasks - 1 => ("echo", json!({ "n": "{{tasks.t1.result.n}}", "after": ["t1"] })),
+            _ => ("echo", json!({ "n": n })),
+        };
+        let accepted = post(&trio.nodes[0], "", &lines(tasks, task));
+        let (id, ids) = (text(&accepted["batch_id"]), accepted["task_ids"].as_array().expect("ids"));
+        assert_eq!((&accepted["total"], ids.len() as u64), (&json!(tasks), PART), "{accepted}");
+        let shown = trio.nodes[1].json(&["batch", "show", "sweep"]);
+        assert_eq!((&shown["by_status"], &shown["name"]), (&json!({ "waiting": tasks }), &json!("sweep")));
+        assert!(
+            trio.nodes[0].json(&["status"])["tasks_open"].as_u64().expect("a count") <= PART,
+            "the other parts wait"
+        );
+
+        trio.nodes[0].kill();
+        trio.nodes[1..].iter().for_each(|node| assert_eq!(node.say(&["policy", "resume"]).code, 0));
+        let said = trio.nodes[2].say(&["batch", "show", id, "--wait=300s", "-o", "json"]);
+        assert_eq!((said.code, counts(&said.json())), (9, [tasks, tasks - 1, 1, 0]), "{said:?}");
+        assert_eq!(said.json()["tasks"][0]["index"], 2 * PART + 5);
+        let page =
+            trio.nodes[1].get(&format!("/v1/batches/{id}?tasks=all&from={}&limit=200", 2 * PART - 1)).expect("a page");
+        let listed = page["tasks"].as_array().expect("tasks");
+        assert!(listed.iter().map(|task| task["index"].clone()).eq(2 * PART - 1..tasks), "{page}");
+        let ids = Vec::from_iter(listed.iter().rev().take(20).map(|task| text(&task["task_id"])));
+        let results = trio.nodes[2].json(&[&["wait"], &ids[..]].concat());
+        assert!(
+            results.as_array().expect("results").iter().map(|result| text(&result["task_id"])).eq(ids),
+            "{results}"
+        );
+        let last = listed.last().expect("a task");
+        assert_eq!(trio.nodes[1].result(text(&last["task_id"]), PATIENCE)["result"], json!({ "n": 1 }));
+        assert_eq!(trio.nodes[1].json(&["batch", "ls"]).as_array().map(Vec::len), Some(1), "it is one batch");
+        assert_eq!(trio.nodes[1].json(&["batch", "retry-failed", id])["tasks"], 1);
+    }
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn a_batch_in_parts_is_accepted_as_a_whole_once_and_cancelled_and_retried_as_one() {
+        let (trio, tasks) = (Trio::alone(), 2 * PART + 1);
+        let node = &trio.nodes[0];
+        let wrong = post(node, "", &lines(tasks, |n| (if n + 1 == tasks { "sleep" } else { "echo" }, json!({}))));
+        assert_eq!(wrong["detail"], format!("`tasks[{}].payload`: field `duration` is missing", tasks - 1));
+        assert_eq!(node.json(&["batch", "ls"]), json!([]));
+
+        assert_eq!(node.say(&["policy", "pause"]).code, 0);
+        let keyed =
+            |last: u64| post(node, "Idempotency-Key: k\r\n", &lines(tasks, |n| ("echo", json!({ "n": n == last }))));
+        let (first, again) = (keyed(tasks), keyed(tasks));
+        assert_eq!((&again["batch_id"], &again["task_ids"]), (&first["batch_id"], &first["task_ids"]), "{again}");
+        assert_eq!(keyed(tasks - 1)["code"], "key_conflict", "only the last task differs");
+        assert_eq!(node.json(&["batch", "cancel", "last"])["tasks"], tasks);
+        let said = node.say(&["batch", "show", "last", "--wait=60s", "-o", "json"]);
+        assert_eq!(counts(&said.json()), [tasks, 0, 0, tasks]);
+
+        let other = post(node, "", &lines(1, |_| ("echo", json!({}))));
+        assert_eq!(node.json(&["batch", "retry-failed", text(&first["batch_id"]), "--cancelled"])["tasks"], tasks);
+        assert_eq!(node.say(&["policy", "resume"]).code, 0);
+        assert_eq!(
+            counts(&node.json(&["batch", "show", text(&first["batch_id"]), "--wait=300s"])),
+            [tasks, tasks, 0, 0]
+        );
+        assert_eq!(
+            node.json(&["batch", "show", "last"])["batch_id"],
+            other["batch_id"],
+            "later parts are not the last batch"
+        );
+    }
 }

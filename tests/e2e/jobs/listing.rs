@@ -29,6 +29,7 @@ fn until_listed(node: &Device, wanted: &[(&str, Value)]) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn jobs_finds_open_and_ended_jobs_behind_more_than_a_thousand_newer_tasks() {
     let mut trio = Trio::start(&[]);
     trio.nodes.iter().for_each(|node| assert_eq!(node.say(&["policy", "pause"]).code, 0));

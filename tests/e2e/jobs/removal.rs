@@ -75,6 +75,7 @@ fn sum(view: &Value, field: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn rm_frees_all_devices_also_one_that_is_down_and_after_restarts() {
     let (mut trio, dir) = (Trio::start(&COMMANDS), UserDirectory::with(&["film"]));
     let id = dir.double(&trio.nodes[0], "film", &["--only-devices", NAMES[2], "--name", "encode"]);
@@ -111,6 +112,7 @@ fn rm_frees_all_devices_also_one_that_is_down_and_after_restarts() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn rm_and_prune_spare_what_open_tasks_need_and_prune_spares_results() {
     let (trio, dir) = (Trio::start(&COMMANDS), UserDirectory::with(&["model", "old"]));
     let node = &trio.nodes[0];
@@ -165,6 +167,7 @@ fn rm_and_prune_spare_what_open_tasks_need_and_prune_spares_results() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn commands_say_that_files_were_removed() {
     let (mut trio, dir) = (Trio::start(&COMMANDS), UserDirectory::with(&["film"]));
     let node = &trio.nodes[0];
@@ -197,29 +200,6 @@ fn commands_say_that_files_were_removed() {
     ];
     cases.iter().for_each(|args| says_removed(&dir.say(node, args)));
     assert_eq!(node.say(&["logs", &failed]).out, "short\n", "short output is part of the record");
-}
-
-#[test]
-#[ignore = "needs much CPU time"]
-fn rm_frees_a_batch_in_parts() {
-    let (trio, dir) = (Trio::start(&[]), UserDirectory::with(&["shared"]));
-    let node = &trio.nodes[0];
-    let blob = dir.say(node, &["blob", "put", "shared"]).out;
-    // Payloads so long that 140 tasks fill a part, and more tasks than one request to a store names.
-    let spaces = " ".repeat(60_000);
-    let line = format!(r#"{{"task_type": "echo", "blobs": ["{}"], "payload": {{{spaces}}}}}"#, blob.trim());
-    let lines = "{\"name\": \"sweep\"}\n".to_owned() + &format!("{line}\n").repeat(300);
-    let accepted = node.api().call_with("POST", "/v1/batches", "Content-Type: application/jsonl\r\n", &lines, PATIENCE);
-    let batch = accepted.expect("an answer").json()["batch_id"].clone();
-    assert_eq!(node.say(&["batch", "show", "sweep", "--wait"]).code, 0);
-    assert!(on_disk(node) > MIB);
-    let removed = node.json(&["rm", "last"]);
-    assert!(removed["ids"] == json!([batch]) && removed["tasks"] == 300, "{removed:#}");
-    // The task that stores the last part may end after the tasks in it.
-    until("the stores are empty", PATIENCE, || match node.json(&["rm", "sweep"]) {
-        removed if sum(&removed, "used") == 0 => Ok(()),
-        removed => Err(removed.to_string()),
-    });
 }
 
 #[test]
@@ -276,4 +256,32 @@ fn doctor_names_a_store_that_is_full_of_results() {
     assert!(text.contains("store of barn is full") && text.contains("rc-node rm"), "{text}");
     trio.nodes[1].json(&["rm", &id]);
     assert_eq!(findings(0), None);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn rm_frees_a_batch_in_parts() {
+        let (trio, dir) = (Trio::start(&[]), UserDirectory::with(&["shared"]));
+        let node = &trio.nodes[0];
+        let blob = dir.say(node, &["blob", "put", "shared"]).out;
+        // Payloads so long that 140 tasks fill a part, and more tasks than one request to a store names.
+        let spaces = " ".repeat(60_000);
+        let line = format!(r#"{{"task_type": "echo", "blobs": ["{}"], "payload": {{{spaces}}}}}"#, blob.trim());
+        let lines = "{\"name\": \"sweep\"}\n".to_owned() + &format!("{line}\n").repeat(300);
+        let accepted =
+            node.api().call_with("POST", "/v1/batches", "Content-Type: application/jsonl\r\n", &lines, PATIENCE);
+        let batch = accepted.expect("an answer").json()["batch_id"].clone();
+        assert_eq!(node.say(&["batch", "show", "sweep", "--wait"]).code, 0);
+        assert!(on_disk(node) > MIB);
+        let removed = node.json(&["rm", "last"]);
+        assert!(removed["ids"] == json!([batch]) && removed["tasks"] == 300, "{removed:#}");
+        // The task that stores the last part may end after the tasks in it.
+        until("the stores are empty", PATIENCE, || match node.json(&["rm", "sweep"]) {
+            removed if sum(&removed, "used") == 0 => Ok(()),
+            removed => Err(removed.to_string()),
+        });
+    }
 }

@@ -82,6 +82,7 @@ fn rows_have_their_own_files_and_share_software() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn every_task_of_any_batch_has_a_row() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = crate::trio::device(&dir, "attic", &COMMANDS);

@@ -7,6 +7,7 @@ use rc_rig::wait::until;
 use std::process::Stdio;
 
 #[test]
+#[ignore = "takes long"]
 fn the_time_left_needs_a_completed_command_and_a_running_one() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = device(&dir, NAMES[0], &["--allow=command", "--max-concurrent-tasks=2"]);

@@ -89,28 +89,6 @@ fn the_results_on_the_nas_equal_a_local_loop_and_a_schedule_does_what_is_new() {
 }
 
 #[test]
-#[ignore = "needs much CPU time"]
-fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
-    let mut nas = NasCluster::start(WRITES, &["--blobs-max-bytes", "12MiB"]);
-    nas.on_nas("mkdir in; for name in $(seq 40); do head -c 400000 /dev/urandom | base64 >in/$name.txt; done");
-    let line =
-        format!("rc-node map -d --name night {} 'sleep 1.5; sh upper.sh <{{}} >{{.}}.up; echo {{}}'", nas.tree_flags());
-    let said = nas.laptop().run(&format!("echo tr a-z A-Z >upper.sh; {line}"));
-    assert!(said.code == 0 && said.err.contains("the job goes on without this device"), "{said:?}");
-
-    until("some are done", PATIENCE, || fs::metadata(format!("{}/out/12.up", nas.share)).map_err(|it| it.to_string()));
-    nas.trio.nodes[1].kill();
-    assert_ne!(nas.on_nas("ls out").lines().count(), 40);
-    nas.trio.nodes[1].start();
-
-    counts(&nas.trio.nodes[2], "night", &[("/total", 40), ("/completed", 40)]);
-    assert_eq!(nas.laptop().ok("rc-node attach night | sort -u").lines().count(), 40);
-    nas.on_nas(EQUALS_LOOP);
-    let devices = nas.trio.nodes[0].json(&["batch", "show", "night"])["devices"].take();
-    assert!(devices["barn"].is_u64() && devices["cellar"].is_u64(), "{devices}");
-}
-
-#[test]
 fn inputs_of_the_laptop_and_of_the_nas_go_to_each_command() {
     let nas = NasCluster::start(WRITES, &[]);
     let (laptop, share) = (nas.laptop(), &nas.share);
@@ -123,6 +101,7 @@ fn inputs_of_the_laptop_and_of_the_nas_go_to_each_command() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_killed_nas_leaves_no_drafts_and_appends_each_line_once() {
     let mut nas = NasCluster::start(WRITES, &[]);
     nas.on_nas("echo sleep 8 >1; echo true | tee 2 3");
@@ -138,6 +117,7 @@ fn a_killed_nas_leaves_no_drafts_and_appends_each_line_once() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn any_device_cancels_and_retries_a_map_of_the_nas() {
     let nas = NasCluster::start(WRITES, &[]);
     let laptop = nas.laptop();
@@ -252,16 +232,6 @@ fn a_request_by_hand_gets_no_secret_of_the_nas() {
 }
 
 #[test]
-fn a_job_is_kept_while_its_agent_runs() {
-    let nas = NasCluster::start(WRITES, &FORGETFUL);
-    nas.on_nas("touch a");
-    nas.laptop().ok(&format!("rc-node map -d --name long 'sleep 600; cat {{}}' barn:{}/a", nas.share));
-
-    push_out_ended_tasks(&nas.trio.nodes[..2]);
-    counts(&nas.trio.nodes[2], "long", &[("/total", 1), ("/by_status/running", 1)]);
-}
-
-#[test]
 #[cfg(target_os = "linux")]
 #[ignore = "needs Python"]
 fn the_owner_of_the_nas_undoes_a_job_there() {
@@ -284,4 +254,45 @@ fn two_agents_of_one_job_edit_each_file_once() {
     let both = format!("echo 'sleep 1; sed -i s/^/x/ $1' > edit; {map} 2>> log & {map} 2>> log; wait $!; cat log");
     assert!(nas.laptop().ok(&both).contains("waiting for another run"));
     assert_eq!(nas.on_nas("cat in/*"), "x1\nx2\nx3\nx4\n");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_job_is_kept_while_its_agent_runs() {
+        let nas = NasCluster::start(WRITES, &FORGETFUL);
+        nas.on_nas("touch a");
+        nas.laptop().ok(&format!("rc-node map -d --name long 'sleep 600; cat {{}}' barn:{}/a", nas.share));
+
+        push_out_ended_tasks(&nas.trio.nodes[..2]);
+        counts(&nas.trio.nodes[2], "long", &[("/total", 1), ("/by_status/running", 1)]);
+    }
+
+    #[test]
+    #[ignore = "needs much CPU time"]
+    fn a_library_larger_than_every_store_gets_done_although_the_nas_is_killed() {
+        let mut nas = NasCluster::start(WRITES, &["--blobs-max-bytes", "12MiB"]);
+        nas.on_nas("mkdir in; for name in $(seq 40); do head -c 400000 /dev/urandom | base64 >in/$name.txt; done");
+        let line = format!(
+            "rc-node map -d --name night {} 'sleep 1.5; sh upper.sh <{{}} >{{.}}.up; echo {{}}'",
+            nas.tree_flags()
+        );
+        let said = nas.laptop().run(&format!("echo tr a-z A-Z >upper.sh; {line}"));
+        assert!(said.code == 0 && said.err.contains("the job goes on without this device"), "{said:?}");
+
+        until("some are done", PATIENCE, || {
+            fs::metadata(format!("{}/out/12.up", nas.share)).map_err(|it| it.to_string())
+        });
+        nas.trio.nodes[1].kill();
+        assert_ne!(nas.on_nas("ls out").lines().count(), 40);
+        nas.trio.nodes[1].start();
+
+        counts(&nas.trio.nodes[2], "night", &[("/total", 40), ("/completed", 40)]);
+        assert_eq!(nas.laptop().ok("rc-node attach night | sort -u").lines().count(), 40);
+        nas.on_nas(EQUALS_LOOP);
+        let devices = nas.trio.nodes[0].json(&["batch", "show", "night"])["devices"].take();
+        assert!(devices["barn"].is_u64() && devices["cellar"].is_u64(), "{devices}");
+    }
 }

@@ -75,6 +75,7 @@ fn count(sent: &Mutex<Vec<u8>>, request: &str) -> usize {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn five_hundred_files_go_to_one_command_and_come_back_with_few_requests() {
     let place = Workplace::new(500);
     let (recorder, sent) = place.recorder();

@@ -48,6 +48,7 @@ fn laptop_and_workers() -> Trio {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn another_device_lists_a_map_and_retries_what_has_failed() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
@@ -79,6 +80,7 @@ fn another_device_lists_a_map_and_retries_what_has_failed() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_map_ends_when_another_device_cancels_it_and_its_job_ends_when_it_is_killed() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
@@ -100,6 +102,7 @@ fn a_map_ends_when_another_device_cancels_it_and_its_job_ends_when_it_is_killed(
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_detached_map_ends_while_its_device_sleeps_and_attach_writes_what_a_local_loop_does() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
@@ -119,6 +122,7 @@ fn a_detached_map_ends_while_its_device_sleeps_and_attach_writes_what_a_local_lo
 }
 
 #[test]
+#[ignore = "takes long"]
 fn attach_treats_edited_files_as_a_map_that_stays_does() {
     let trio = laptop_and_workers();
     let map = "rc-node map 'sleep 4; sed -i s/old/new/ {}; cp {} {}.copy; echo {} >>log' a b c";
@@ -142,44 +146,6 @@ fn attach_treats_edited_files_as_a_map_that_stays_does() {
     for _ in 0..2 {
         assert_eq!((Some(place.run("rc-node attach night").code), place.ok(files)), expected);
     }
-}
-
-#[test]
-fn a_detached_job_is_kept_until_it_is_fetched_cancelled_or_removed() {
-    let mut trio = Trio::start(&[&FORGETFUL[..], &["--allow", "command"]].concat());
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let run =
-        |trio: &Trio, line: &str| Workplace::new(&trio.nodes[0]).run(&format!("cd {}; {line}", dir.path().display()));
-    let names = ["fetched", "failed", "unwritten", "cancelled", "removed"];
-    let jobs = names.map(|name| {
-        let command = format!("'[ {name}{{}} != failedb ] && (echo $RC_TASK_ID; seq 20000) >{{}}.{name}'");
-        let said = run(&trio, &format!("[ -e a ] || touch a b; rc-node map -d --name {name} {command} a b"));
-        assert_eq!(said.code, 0, "{said:?}");
-        let failed = u64::from(name == "failed");
-        counts(&trio.nodes[0], name, &[("/completed", 2 - failed), ("/failed", failed)]);
-        format!("/v1/batches/{}", said.out.trim())
-    });
-    let first_task =
-        |job: &str| trio.nodes[0].get(&format!("{job}?tasks=all")).expect("a job")["tasks"][0]["task_id"].take();
-    let (fetched, unwritten) = (first_task(&jobs[0]), first_task(&jobs[2]));
-    assert_eq!(run(&trio, "mkdir a.unwritten; rc-node attach unwritten").code, 1);
-
-    trio.nodes.iter_mut().for_each(|node| node.kill());
-    trio.nodes.iter_mut().for_each(|node| node.start());
-    trio.complete();
-    push_out_ended_tasks(&trio.nodes[..1]);
-
-    // A command that ran again would have another id.
-    for (name, task) in [("fetched", fetched), ("unwritten", unwritten)] {
-        let said = run(&trio, &format!("rmdir a.{name} || true; rc-node attach {name} && head -n 1 a.{name}"));
-        assert_eq!(said.out.trim(), task, "{said:?}");
-    }
-    assert_eq!(run(&trio, "rc-node attach failed").code, 1);
-    trio.nodes[1].json(&["batch", "cancel", "cancelled"]);
-    assert_eq!(trio.nodes[2].json(&["rm", "removed"])["tasks"], 2);
-
-    push_out_ended_tasks(&trio.nodes[..1]);
-    jobs.iter().for_each(|job| until_purged(&trio.nodes[1], job));
 }
 
 #[test]
@@ -232,4 +198,48 @@ fn ctrl_c_offers_to_detach() {
         "1 2 3 4 5 6\n"
     );
     assert_eq!(place.ok("rc-node attach night >&2; sort log"), "1\n2\n3\n4\n5\n6\n");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_detached_job_is_kept_until_it_is_fetched_cancelled_or_removed() {
+        let mut trio = Trio::start(&[&FORGETFUL[..], &["--allow", "command"]].concat());
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let run = |trio: &Trio, line: &str| {
+            Workplace::new(&trio.nodes[0]).run(&format!("cd {}; {line}", dir.path().display()))
+        };
+        let names = ["fetched", "failed", "unwritten", "cancelled", "removed"];
+        let jobs = names.map(|name| {
+            let command = format!("'[ {name}{{}} != failedb ] && (echo $RC_TASK_ID; seq 20000) >{{}}.{name}'");
+            let said = run(&trio, &format!("[ -e a ] || touch a b; rc-node map -d --name {name} {command} a b"));
+            assert_eq!(said.code, 0, "{said:?}");
+            let failed = u64::from(name == "failed");
+            counts(&trio.nodes[0], name, &[("/completed", 2 - failed), ("/failed", failed)]);
+            format!("/v1/batches/{}", said.out.trim())
+        });
+        let first_task =
+            |job: &str| trio.nodes[0].get(&format!("{job}?tasks=all")).expect("a job")["tasks"][0]["task_id"].take();
+        let (fetched, unwritten) = (first_task(&jobs[0]), first_task(&jobs[2]));
+        assert_eq!(run(&trio, "mkdir a.unwritten; rc-node attach unwritten").code, 1);
+
+        trio.nodes.iter_mut().for_each(|node| node.kill());
+        trio.nodes.iter_mut().for_each(|node| node.start());
+        trio.complete();
+        push_out_ended_tasks(&trio.nodes[..1]);
+
+        // A command that ran again would have another id.
+        for (name, task) in [("fetched", fetched), ("unwritten", unwritten)] {
+            let said = run(&trio, &format!("rmdir a.{name} || true; rc-node attach {name} && head -n 1 a.{name}"));
+            assert_eq!(said.out.trim(), task, "{said:?}");
+        }
+        assert_eq!(run(&trio, "rc-node attach failed").code, 1);
+        trio.nodes[1].json(&["batch", "cancel", "cancelled"]);
+        assert_eq!(trio.nodes[2].json(&["rm", "removed"])["tasks"], 2);
+
+        push_out_ended_tasks(&trio.nodes[..1]);
+        jobs.iter().for_each(|job| until_purged(&trio.nodes[1], job));
+    }
 }

@@ -82,25 +82,6 @@ fn an_archived_file_survives_a_new_one_of_its_name() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-#[ignore = "needs much CPU time"]
-fn a_hundred_thousand_files_begin_at_once_and_take_little_memory() {
-    let trio = Trio::start(&["--allow", "command"]);
-    let place = Workplace::new(&trio.nodes[0]);
-    place.ok("for dir in $(seq 100); do mkdir -p in/$dir; (cd in/$dir; seq 1000 | xargs touch); done");
-
-    let mut map = start(&place, "rc-node map --name all -j 2 -r in --to out 'sleep 0.2; cp {} {}.copy'");
-    counts(&trio.nodes[1], "all", &[("/total", 100_000), ("/by_status/running", 2)]);
-    until("a result", PATIENCE, || fs::metadata(place.here.join("out/1/1.copy")).map_err(|error| error.to_string()));
-    let status = fs::read_to_string(format!("/proc/{}/status", map.id())).expect("it runs");
-    map.kill().expect("it runs");
-    map.wait().expect("a child");
-
-    let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse().ok());
-    assert!(kib.is_some_and(|kib: u64| kib < 24 << 10), "{status}");
-}
-
-#[test]
 #[ignore = "needs sandbox level 2"]
 fn all_that_a_walk_leaves_out_is_counted_and_can_be_included() {
     crate::map::originals::alone(|place| {
@@ -124,4 +105,30 @@ fn an_endless_list_is_refused() {
         place.fails("rc-node map --detach -0 cat </dev/zero", "more than 5,000,000 names");
         place.fails("rc-node map cat </dev/zero", "longer than 32 KiB");
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    #[ignore = "needs much CPU time"]
+    fn a_hundred_thousand_files_begin_at_once_and_take_little_memory() {
+        let trio = Trio::start(&["--allow", "command"]);
+        let place = Workplace::new(&trio.nodes[0]);
+        place.ok("for dir in $(seq 100); do mkdir -p in/$dir; (cd in/$dir; seq 1000 | xargs touch); done");
+
+        let mut map = start(&place, "rc-node map --name all -j 2 -r in --to out 'sleep 0.2; cp {} {}.copy'");
+        counts(&trio.nodes[1], "all", &[("/total", 100_000), ("/by_status/running", 2)]);
+        until("a result", PATIENCE, || {
+            fs::metadata(place.here.join("out/1/1.copy")).map_err(|error| error.to_string())
+        });
+        let status = fs::read_to_string(format!("/proc/{}/status", map.id())).expect("it runs");
+        map.kill().expect("it runs");
+        map.wait().expect("a child");
+
+        let kib =
+            status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse().ok());
+        assert!(kib.is_some_and(|kib: u64| kib < 24 << 10), "{status}");
+    }
 }

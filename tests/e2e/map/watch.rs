@@ -121,6 +121,7 @@ fn the_file_of_another_user_is_taken_when_its_writer_has_closed_it() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "takes long"]
 fn a_log_that_stays_open_is_taken_unless_the_command_may_delete_it() {
     let desk = NodeWithWorkDir::new();
     let script = r#"mkdir in out; exec 3> in/events; echo one >&3

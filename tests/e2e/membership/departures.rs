@@ -21,6 +21,7 @@ fn fails_for_cellar(node: &Device, id: &str) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn tasks_that_only_a_forgotten_device_could_run_fail() {
     let mut trio = Trio::start_with(&[], |node| node.flags.extend(["--tag".to_owned(), node.name.clone()]));
     let cellar = trio.nodes[2].json(&["status"])["id"].as_str().expect("an id").to_owned();

@@ -122,6 +122,7 @@ fn a_task_that_is_stopped_in_order_resumes_elsewhere_with_what_it_saved_last() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_lone_device_resumes_from_its_own_disk() {
     let (mut node, _dir) = lone(&[]);
     let id = submit(&node, &[], &saves_when_stopped(1, 7));
@@ -287,15 +288,6 @@ fn a_checkpoint_without_room_is_reported_and_the_task_goes_on() {
 }
 
 #[test]
-fn a_directory_that_stays_empty_is_reported() {
-    let (node, _dir) = lone(&[]);
-    let id = submit(&node, &["--checkpoint-every", "1s"], "mkdir states; echo 1 > states/count; sleep 1000");
-    shown(&node, &id, "it tells", |task| {
-        task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("state is still empty"))
-    });
-}
-
-#[test]
 fn a_wrong_directory_is_refused_with_its_cause() {
     let (node, dir) = lone(&[]);
     let file = dir.path().join("state");
@@ -326,4 +318,18 @@ fn batches_map_and_payloads_ask_for_checkpoints_too() {
     map.current_dir(dir.path());
     let said = rc_rig::device::finish(map, b"");
     assert_eq!((said.code, &*said.out), (0, "resumed\n"), "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_directory_that_stays_empty_is_reported() {
+        let (node, _dir) = lone(&[]);
+        let id = submit(&node, &["--checkpoint-every", "1s"], "mkdir states; echo 1 > states/count; sleep 1000");
+        shown(&node, &id, "it tells", |task| {
+            task["checkpoint"]["problem"].as_str().is_some_and(|it| it.contains("state is still empty"))
+        });
+    }
 }

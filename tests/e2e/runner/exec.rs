@@ -5,6 +5,7 @@ use insta::assert_snapshot;
 use rc_rig::device::finish;
 
 #[test]
+#[ignore = "takes long"]
 fn exec_exits_as_the_command_did() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);

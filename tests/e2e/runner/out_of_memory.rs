@@ -220,22 +220,6 @@ fn the_kill_of_another_program_neither_fails_nor_repeats_a_command() {
 
 #[test]
 #[ignore = "needs control groups"]
-fn a_pipeline_that_silently_loses_a_program_fails() {
-    let small = SmallDevice::start(SmallGroup::prefix);
-    for flags in [&[][..], &["--allow-network"]] {
-        for script in [HUNGRY, ONE_OF_THREE] {
-            assert_lacked_memory(&small.run(flags, script), &[]);
-        }
-    }
-
-    let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
-    assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &[]);
-
-    assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &[]);
-}
-
-#[test]
-#[ignore = "needs control groups"]
 fn no_checkpoint_keeps_the_work_of_a_pipeline_that_has_lost_a_program() {
     for prefix in [SmallGroup::prefix, SmallGroup::prefix_without_rights] {
         let small = SmallDevice::start(prefix);
@@ -264,33 +248,6 @@ fn a_warm_process_that_loses_a_child_while_it_is_idle_is_replaced() {
         assert_eq!((second["status"].as_str(), &causes(&second)[..]), (Some("completed"), &[][..]), "{second}");
         assert_ne!(first["result"]["stdout"], second["result"]["stdout"]);
     }
-}
-
-#[test]
-#[ignore = "needs control groups"]
-fn without_the_right_to_create_groups_a_second_run_decides() {
-    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
-    assert_completed(&small.run_beside_kill(&[], &format!("{WAITS}; holds 0; {BOASTS}")), &["suspected_kill"]);
-    assert_lacked_memory(&small.run(&[], HUNGRY), &["suspected_kill"]);
-    for flag in ["--allow-network", "--crash-limit=1"] {
-        assert_lacked_memory(&small.run(&[flag], HUNGRY), &[]);
-    }
-
-    let tells_exit_status = rc_rig::succeeds("(echo 6.15; uname -r) | sort --version-sort --check=quiet");
-    if tells_exit_status {
-        assert_lacked_memory(&small.run(&[], ONE_OF_THREE), &["suspected_kill"]);
-    }
-}
-
-#[test]
-#[ignore = "needs control groups"]
-fn without_groups_a_kill_that_leaves_no_sign_gives_no_success() {
-    let small = SmallDevice::start(SmallGroup::prefix_without_rights);
-    assert_lacked_memory(&small.run(&[], UNSEEN), &["suspected_kill"]);
-    assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &["suspected_kill"]);
-
-    let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
-    assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &["suspected_kill"]);
 }
 
 #[test]
@@ -342,4 +299,51 @@ fn no_group_outlasts_its_command() {
         let found = Command::new("find").arg(&small.group.0).args(["-name", "task-*"]).output().expect("it starts");
         if found.stdout.is_empty() { Ok(()) } else { Err(format!("{found:?}")) }
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs control groups"]
+    fn without_groups_a_kill_that_leaves_no_sign_gives_no_success() {
+        let small = SmallDevice::start(SmallGroup::prefix_without_rights);
+        assert_lacked_memory(&small.run(&[], UNSEEN), &["suspected_kill"]);
+        assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &["suspected_kill"]);
+
+        let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
+        assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &["suspected_kill"]);
+    }
+
+    #[test]
+    #[ignore = "needs control groups"]
+    fn without_the_right_to_create_groups_a_second_run_decides() {
+        let small = SmallDevice::start(SmallGroup::prefix_without_rights);
+        assert_completed(&small.run_beside_kill(&[], &format!("{WAITS}; holds 0; {BOASTS}")), &["suspected_kill"]);
+        assert_lacked_memory(&small.run(&[], HUNGRY), &["suspected_kill"]);
+        for flag in ["--allow-network", "--crash-limit=1"] {
+            assert_lacked_memory(&small.run(&[flag], HUNGRY), &[]);
+        }
+
+        let tells_exit_status = rc_rig::succeeds("(echo 6.15; uname -r) | sort --version-sort --check=quiet");
+        if tells_exit_status {
+            assert_lacked_memory(&small.run(&[], ONE_OF_THREE), &["suspected_kill"]);
+        }
+    }
+
+    #[test]
+    #[ignore = "needs control groups"]
+    fn a_pipeline_that_silently_loses_a_program_fails() {
+        let small = SmallDevice::start(SmallGroup::prefix);
+        for flags in [&[][..], &["--allow-network"]] {
+            for script in [HUNGRY, ONE_OF_THREE] {
+                assert_lacked_memory(&small.run(flags, script), &[]);
+            }
+        }
+
+        let in_rounds = format!("[ -e state/done ] && exit; mkdir -p state; {HUNGRY} > state/done; exit 85");
+        assert_lacked_memory(&small.run(&["--checkpoint=state"], &in_rounds), &[]);
+
+        assert_lacked_memory(&small.run_warm(&format!("while read line; do {HUNGRY}; done")), &[]);
+    }
 }

@@ -173,12 +173,6 @@ fn compare(cases: &[ProgramCase], remedy: Option<&str>) {
 
 #[test]
 #[ignore = "needs Python, the programs that it runs and sandbox level 2"]
-fn programs_give_the_same_output_as_outside() {
-    compare(AT_EVERY_LEVEL, None);
-}
-
-#[test]
-#[ignore = "needs Python, the programs that it runs and sandbox level 2"]
 fn what_level_1_refuses_names_level_2() {
     compare(NOT_AT_LEVEL_1, Some("level 2"));
 }
@@ -255,5 +249,11 @@ mod slow {
     #[ignore = "needs Python, the programs that it runs and sandbox level 2"]
     fn servers_do_so_too_but_need_the_network_at_level_1() {
         compare(WITH_A_LOOPBACK, Some("--allow-network"));
+    }
+
+    #[test]
+    #[ignore = "needs Python, the programs that it runs and sandbox level 2"]
+    fn programs_give_the_same_output_as_outside() {
+        compare(AT_EVERY_LEVEL, None);
     }
 }

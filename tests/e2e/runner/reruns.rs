@@ -84,61 +84,6 @@ fn commands_have_their_effects_as_often_as_the_table_says() {
     }
 }
 
-#[test]
-#[ignore = "needs sandbox level 2, Python and make"]
-fn a_missing_program_is_noticed_when_it_is_started() {
-    let (trio, programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-    let path = format!("export PATH=$PATH:{0}/bin:{0}/mine\n", programs.path().display());
-    place.ok(r"printf 'all:\n\t-@rare made\n' > Makefile");
-
-    for (at, script) in [
-        "echo head; rare a 2>/dev/null | cat",
-        "echo a | xargs rare 2>&- || true",
-        "make -s 2>&-",
-        "python3 -c \"import os; os.system(\\\"rare a 2>&-\\\")\"",
-        "if command -v rare >/dev/null; then rare a; else echo plain; fi",
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let line = format!("sh -c 'f{at}() {{ :; }}; f{at}; {script}'");
-        let local = place.ok(&format!("{path}{line}"));
-        place.ok(&format!("{path}rc-node batch submit --array 1-1 --wait --in Makefile -- {line}"));
-        assert_eq!(place.ok("rc-node logs last"), local, "{script}");
-        let shown = place.ok("rc-node show last");
-        assert!(shown.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{shown}");
-
-        // With streamed output, a named program is found before the start.
-        let line = line.replace(&format!("f{at}"), &format!("g{at}"));
-        let said = place.run(&format!("{path}rc-node exec --in Makefile -- {line}"));
-        assert_eq!((said.code, &said.out), (0, &local), "{script}\n{said:?}");
-        let is_unnamed = script.starts_with("make") || script.starts_with("python3");
-        assert_eq!(said.err.contains("repeated an attempt on barn"), is_unnamed, "{script}\n{said:?}");
-    }
-
-    let unused = place.run(&format!("{path}rc-node map 'echo $RC_DEVICE 2>&1 || rare {{}}' ::: 1"));
-    assert!(unused.out == "barn\n" && !unused.err.contains("rare"), "{unused:?}");
-
-    // No device has it, so the job runs as it does without placeholders, and says so once.
-    let line = "if command -v fancy >/dev/null; then fancy; else echo plain {}; fi";
-    let said = place.run(&format!("{path}rc-node map -k --name plain '{line}' ::: $(seq 12)"));
-    assert_eq!(said.out, place.ok("seq -f 'plain %g' 12"), "{said:?}");
-    for text in [said.err, place.ok("rc-node show plain")] {
-        assert_eq!(text.matches("no available device has `fancy`").count(), 1, "{text}");
-    }
-
-    // So does `exec`, without the output of the first run.
-    let said = place.run(&format!("{path}rc-node exec -- sh -c 'f=fan; rows=$(${{f}}cy 2>&-); date +%N'"));
-    assert!(said.out.lines().count() == 1 && said.err.contains("no available device has `fancy`"), "{said:?}");
-    for (probe, end) in [("command -v $p", "2>&-"), ("eval comm${n}and -v $p", ""), ("eval comm${n}and -v $p", "| cat")]
-    {
-        let line =
-            format!("for p in fancy echo; do {probe} >/dev/null && break; done; echo begun; sleep 2; $p plain {end}");
-        assert_eq!(place.ok(&format!("{path}rc-node exec -- sh -c '{line}'")), "begun\nplain\n", "{line}");
-    }
-}
-
 /// The ways to run the line in the file `line` on `a.in`, with a second run and without one.
 const CLIENTS: [&str; 4] = [
     "map \"$(cat line)\" a.in",
@@ -155,45 +100,6 @@ fn run_without_fancy(place: &Workplace, programs: &tempfile::TempDir, client: &s
 }
 
 #[test]
-#[ignore = "needs sandbox level 2, awk and make"]
-fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_has() {
-    let (trio, programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-    let assert_fails = |client: &str, line: &str| {
-        let said = run_without_fancy(&place, &programs, client, line);
-        assert!(
-            said.code != 0 && said.err.contains("the shell cannot find `") && said.err.contains("fancy`"),
-            "{client}\n{line}\n{said:?}"
-        );
-    };
-
-    for client in CLIENTS {
-        for line in [
-            "env fancy {} | sort > {.}.out",
-            "timeout 9 fancy {} 2>/dev/null | tee {.}.out",
-            "echo begun; sleep 1; nice fancy {} | sort | uniq > {.}.out",
-            "export PYTHONPATH=.; env fancy {} 2>/dev/null | sort > {.}.out",
-        ] {
-            assert_fails(client, line);
-        }
-    }
-
-    // No reader of the line finds the program in these.
-    place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@env fancy | sort > a.out\n' > Makefile");
-    assert_fails(CLIENTS[2], "make -s");
-    for line in [
-        r#"awk 'BEGIN { system("fan" "cy | sort > a.out") }' {}; : {.}.out"#,
-        "f=fan; env ${f}cy {} | sort > {.}.out",
-        "p=OUTSIDE/fancy; $p {} | sort > {.}.out",
-        "env OUTSIDE/fancy {} | sort > {.}.out",
-        "cat {} | ~/mine/fancy | sort > {.}.out",
-        "bash -c '~/mine/fancy $0 | sort > $1' {} {.}.out",
-    ] {
-        assert_fails(CLIENTS[0], line);
-    }
-}
-
-#[test]
 #[ignore = "needs sandbox level 2"]
 fn a_path_that_the_user_lacks_too_gives_the_result_of_the_users_shell() {
     let (trio, programs) = unequal();
@@ -206,60 +112,6 @@ fn a_path_that_the_user_lacks_too_gives_the_result_of_the_users_shell() {
             let said = run_without_fancy(&place, &programs, client, line);
             let outcome = (said.code, &*said.out, said.err.contains("are empty"));
             assert_eq!(outcome, (0, "", false), "{client}\n{line}\n{said:?}");
-        }
-    }
-}
-
-#[test]
-#[ignore = "needs sandbox level 2"]
-fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
-    let (trio, programs) = unequal();
-    let place = Workplace::new(&trio.nodes[0]);
-    let without_files =
-        ["exec -- sh -c \"$(cat line)\"; touch a.out", "exec --allow-network -- sh -c \"$(cat line)\"; touch a.out"];
-
-    for client in CLIENTS.into_iter().chain(without_files) {
-        for line in [
-            "fancy 2>/dev/null | wc -l > {.}.out",
-            "echo begun; sleep 1; env fancy 2>/dev/null | wc -l > {.}.out",
-            "echo 1 > {.}.log; env fancy 2>/dev/null | sort > {.}.out",
-            "tool=fancy; $tool 2>/dev/null | wc -l > {.}.out",
-            "PATH=/usr/bin:/bin; fancy 2>/dev/null | wc -l > {.}.out",
-            "OUTSIDE/fancy 2>/dev/null | wc -l > {.}.out",
-            "~/mine/fancy 2>/dev/null | wc -l > {.}.out",
-            "tool=~/mine/fancy; $tool 2>/dev/null | wc -l > {.}.out",
-        ] {
-            let said = run_without_fancy(&place, &programs, client, line);
-            assert!(said.err.contains("fancy`"), "{client}\n{line}\n{said:?}");
-        }
-    }
-
-    for line in [
-        "test -f absent || exit 0; fancy",
-        "fancy 2>&1; true",
-        "mkdir /tmp/b; ln -s /bin/true /tmp/b/fancy; PATH=/tmp/b:$PATH; fancy 2>/dev/null",
-        "/opt/none/fancy 2>/dev/null; /bin/cat /dev/null",
-        "fancy 2>/dev/null || true",
-        "~/mine/fancy 2>/dev/null || true",
-    ] {
-        let said = run_without_fancy(&place, &programs, without_files[1], line);
-        assert!(said.code == 0 && !said.err.contains("lacks"), "{line}\n{said:?}");
-    }
-
-    let path = format!("PATH=$PATH:{}/mine", programs.path().display());
-    place.ok("mkdir bin; printf '#!/bin/sh\\necho own' > bin/fancy; chmod +x bin/fancy");
-    place.ok("rc-node exec --volume tools:v --in bin -- cp bin/fancy v");
-    for (flags, dir) in [("--data bin", "bin"), ("--volume tools:v", "v"), ("--here", "bin")] {
-        let line = format!("PATH=$PWD/{dir}:$PATH; fancy 2>&1");
-        let said = place.run(&format!("{path} rc-node exec --allow-network {flags} -- sh -c '{line}'"));
-        assert!(said.out == "own\n" && !said.err.contains("lacks"), "{flags}: {said:?}");
-    }
-
-    for job in ["--allow-network 'fancy {} 2>/dev/null | wc -l'", "'f=fan; ${f}cy {} 2>/dev/null | wc -l'"] {
-        for run in ["first", "second"] {
-            let said = place.run(&format!("{path} rc-node map {job} ::: $(seq 9)"));
-            let notices = said.err.matches("`fancy`").count();
-            assert!(said.code == 0 && (1..=2).contains(&notices), "once for each device in the {run} run: {said:?}");
         }
     }
 }
@@ -552,5 +404,160 @@ mod slow {
         assert_eq!(attach("seq 1000; sleep 2; r=ra; ${r}re b"), whole);
         assert!(place.ok("rc-node show last").contains("repeated an attempt on barn"));
         assert_eq!(place.ok("rc-node attach last"), whole);
+    }
+
+    #[test]
+    #[ignore = "needs sandbox level 2, awk and make"]
+    fn a_command_fails_if_its_files_are_empty_for_lack_of_a_program_that_no_device_has() {
+        let (trio, programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+        let assert_fails = |client: &str, line: &str| {
+            let said = run_without_fancy(&place, &programs, client, line);
+            assert!(
+                said.code != 0 && said.err.contains("the shell cannot find `") && said.err.contains("fancy`"),
+                "{client}\n{line}\n{said:?}"
+            );
+        };
+
+        for client in CLIENTS {
+            for line in [
+                "env fancy {} | sort > {.}.out",
+                "timeout 9 fancy {} 2>/dev/null | tee {.}.out",
+                "echo begun; sleep 1; nice fancy {} | sort | uniq > {.}.out",
+                "export PYTHONPATH=.; env fancy {} 2>/dev/null | sort > {.}.out",
+            ] {
+                assert_fails(client, line);
+            }
+        }
+
+        // No reader of the line finds the program in these.
+        place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@env fancy | sort > a.out\n' > Makefile");
+        assert_fails(CLIENTS[2], "make -s");
+        for line in [
+            r#"awk 'BEGIN { system("fan" "cy | sort > a.out") }' {}; : {.}.out"#,
+            "f=fan; env ${f}cy {} | sort > {.}.out",
+            "p=OUTSIDE/fancy; $p {} | sort > {.}.out",
+            "env OUTSIDE/fancy {} | sort > {.}.out",
+            "cat {} | ~/mine/fancy | sort > {.}.out",
+            "bash -c '~/mine/fancy $0 | sort > $1' {} {.}.out",
+        ] {
+            assert_fails(CLIENTS[0], line);
+        }
+    }
+
+    #[test]
+    #[ignore = "needs sandbox level 2, Python and make"]
+    fn a_missing_program_is_noticed_when_it_is_started() {
+        let (trio, programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+        let path = format!("export PATH=$PATH:{0}/bin:{0}/mine\n", programs.path().display());
+        place.ok(r"printf 'all:\n\t-@rare made\n' > Makefile");
+
+        for (at, script) in [
+            "echo head; rare a 2>/dev/null | cat",
+            "echo a | xargs rare 2>&- || true",
+            "make -s 2>&-",
+            "python3 -c \"import os; os.system(\\\"rare a 2>&-\\\")\"",
+            "if command -v rare >/dev/null; then rare a; else echo plain; fi",
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let line = format!("sh -c 'f{at}() {{ :; }}; f{at}; {script}'");
+            let local = place.ok(&format!("{path}{line}"));
+            place.ok(&format!("{path}rc-node batch submit --array 1-1 --wait --in Makefile -- {line}"));
+            assert_eq!(place.ok("rc-node logs last"), local, "{script}");
+            let shown = place.ok("rc-node show last");
+            assert!(shown.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{shown}");
+
+            // With streamed output, a named program is found before the start.
+            let line = line.replace(&format!("f{at}"), &format!("g{at}"));
+            let said = place.run(&format!("{path}rc-node exec --in Makefile -- {line}"));
+            assert_eq!((said.code, &said.out), (0, &local), "{script}\n{said:?}");
+            let is_unnamed = script.starts_with("make") || script.starts_with("python3");
+            assert_eq!(said.err.contains("repeated an attempt on barn"), is_unnamed, "{script}\n{said:?}");
+        }
+
+        let unused = place.run(&format!("{path}rc-node map 'echo $RC_DEVICE 2>&1 || rare {{}}' ::: 1"));
+        assert!(unused.out == "barn\n" && !unused.err.contains("rare"), "{unused:?}");
+
+        // No device has it, so the job runs as it does without placeholders, and says so once.
+        let line = "if command -v fancy >/dev/null; then fancy; else echo plain {}; fi";
+        let said = place.run(&format!("{path}rc-node map -k --name plain '{line}' ::: $(seq 12)"));
+        assert_eq!(said.out, place.ok("seq -f 'plain %g' 12"), "{said:?}");
+        for text in [said.err, place.ok("rc-node show plain")] {
+            assert_eq!(text.matches("no available device has `fancy`").count(), 1, "{text}");
+        }
+
+        // So does `exec`, without the output of the first run.
+        let said = place.run(&format!("{path}rc-node exec -- sh -c 'f=fan; rows=$(${{f}}cy 2>&-); date +%N'"));
+        assert!(said.out.lines().count() == 1 && said.err.contains("no available device has `fancy`"), "{said:?}");
+        for (probe, end) in
+            [("command -v $p", "2>&-"), ("eval comm${n}and -v $p", ""), ("eval comm${n}and -v $p", "| cat")]
+        {
+            let line = format!(
+                "for p in fancy echo; do {probe} >/dev/null && break; done; echo begun; sleep 2; $p plain {end}"
+            );
+            assert_eq!(place.ok(&format!("{path}rc-node exec -- sh -c '{line}'")), "begun\nplain\n", "{line}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs sandbox level 2"]
+    fn hidden_errors_do_not_hide_that_a_command_has_lacked_a_program() {
+        let (trio, programs) = unequal();
+        let place = Workplace::new(&trio.nodes[0]);
+        let without_files = [
+            "exec -- sh -c \"$(cat line)\"; touch a.out",
+            "exec --allow-network -- sh -c \"$(cat line)\"; touch a.out",
+        ];
+
+        for client in CLIENTS.into_iter().chain(without_files) {
+            for line in [
+                "fancy 2>/dev/null | wc -l > {.}.out",
+                "echo begun; sleep 1; env fancy 2>/dev/null | wc -l > {.}.out",
+                "echo 1 > {.}.log; env fancy 2>/dev/null | sort > {.}.out",
+                "tool=fancy; $tool 2>/dev/null | wc -l > {.}.out",
+                "PATH=/usr/bin:/bin; fancy 2>/dev/null | wc -l > {.}.out",
+                "OUTSIDE/fancy 2>/dev/null | wc -l > {.}.out",
+                "~/mine/fancy 2>/dev/null | wc -l > {.}.out",
+                "tool=~/mine/fancy; $tool 2>/dev/null | wc -l > {.}.out",
+            ] {
+                let said = run_without_fancy(&place, &programs, client, line);
+                assert!(said.err.contains("fancy`"), "{client}\n{line}\n{said:?}");
+            }
+        }
+
+        for line in [
+            "test -f absent || exit 0; fancy",
+            "fancy 2>&1; true",
+            "mkdir /tmp/b; ln -s /bin/true /tmp/b/fancy; PATH=/tmp/b:$PATH; fancy 2>/dev/null",
+            "/opt/none/fancy 2>/dev/null; /bin/cat /dev/null",
+            "fancy 2>/dev/null || true",
+            "~/mine/fancy 2>/dev/null || true",
+        ] {
+            let said = run_without_fancy(&place, &programs, without_files[1], line);
+            assert!(said.code == 0 && !said.err.contains("lacks"), "{line}\n{said:?}");
+        }
+
+        let path = format!("PATH=$PATH:{}/mine", programs.path().display());
+        place.ok("mkdir bin; printf '#!/bin/sh\\necho own' > bin/fancy; chmod +x bin/fancy");
+        place.ok("rc-node exec --volume tools:v --in bin -- cp bin/fancy v");
+        for (flags, dir) in [("--data bin", "bin"), ("--volume tools:v", "v"), ("--here", "bin")] {
+            let line = format!("PATH=$PWD/{dir}:$PATH; fancy 2>&1");
+            let said = place.run(&format!("{path} rc-node exec --allow-network {flags} -- sh -c '{line}'"));
+            assert!(said.out == "own\n" && !said.err.contains("lacks"), "{flags}: {said:?}");
+        }
+
+        for job in ["--allow-network 'fancy {} 2>/dev/null | wc -l'", "'f=fan; ${f}cy {} 2>/dev/null | wc -l'"] {
+            for run in ["first", "second"] {
+                let said = place.run(&format!("{path} rc-node map {job} ::: $(seq 9)"));
+                let notices = said.err.matches("`fancy`").count();
+                assert!(
+                    said.code == 0 && (1..=2).contains(&notices),
+                    "once for each device in the {run} run: {said:?}"
+                );
+            }
+        }
     }
 }

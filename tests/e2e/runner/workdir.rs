@@ -27,6 +27,7 @@ fn shell(dir: &Path, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn directories_are_kept_only_if_files_would_be_lost_and_only_within_the_limits() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node =

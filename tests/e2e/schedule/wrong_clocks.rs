@@ -46,45 +46,52 @@ fn await_runs(node: &Device, name: &str, last_year: u32, is_wanted: impl Fn(&[bo
     runs
 }
 
-#[test]
-#[ignore = "needs faketime"]
-fn schedules_go_on_after_a_clock_was_ahead() {
-    rc_rig::needs!(Program("faketime"));
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let clock = dir.path().join("clock");
-    let mut node = device(&dir, "attic", &[]);
-    follow_clock(&mut node, &clock);
-    node.start();
-    let last_year = add(&node, "often", "every 10s") + 1;
-    add(&node, "rare", "every 365d");
+mod slow {
+    use super::*;
 
-    set_clock(&clock, AHEAD);
-    for name in ["often", "rare"] {
-        await_runs(&node, name, last_year, |runs| runs.contains(&true));
+    #[test]
+    #[ignore = "needs faketime"]
+    fn schedules_go_on_after_a_clock_was_ahead() {
+        rc_rig::needs!(Program("faketime"));
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let clock = dir.path().join("clock");
+        let mut node = device(&dir, "attic", &[]);
+        follow_clock(&mut node, &clock);
+        node.start();
+        let last_year = add(&node, "often", "every 10s") + 1;
+        add(&node, "rare", "every 365d");
+
+        set_clock(&clock, AHEAD);
+        for name in ["often", "rare"] {
+            await_runs(&node, name, last_year, |runs| runs.contains(&true));
+        }
+        assert!(add(&node, "added", "every 10s") > last_year);
+
+        set_clock(&clock, "+0");
+        for name in ["often", "added"] {
+            await_runs(&node, name, last_year, |runs| runs.first() == Some(&false));
+            let shown = node.json(&["schedule", "show", name]);
+            assert!(year(&shown["next"][0]) <= last_year && shown["trouble"].is_null(), "{shown:#}");
+        }
+        let doctor = node.say(&["doctor"]);
+        assert!(
+            doctor.out.contains("the schedule rare: the run for") && doctor.out.contains("too early"),
+            "{doctor:?}"
+        );
     }
-    assert!(add(&node, "added", "every 10s") > last_year);
 
-    set_clock(&clock, "+0");
-    for name in ["often", "added"] {
-        await_runs(&node, name, last_year, |runs| runs.first() == Some(&false));
-        let shown = node.json(&["schedule", "show", name]);
-        assert!(year(&shown["next"][0]) <= last_year && shown["trouble"].is_null(), "{shown:#}");
+    #[test]
+    #[ignore = "needs faketime"]
+    fn a_clock_that_jumps_starts_no_run_against_the_only_other_one() {
+        rc_rig::needs!(Program("faketime"));
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let clock = |node: &Device| dir.path().join(&node.name);
+        let mut trio = Trio::start_with(&[], |node| follow_clock(node, &clock(node)));
+        trio.nodes[2].kill();
+        let last_year = add(&trio.nodes[0], "often", "every 10s") + 1;
+
+        set_clock(&clock(&trio.nodes[1]), AHEAD);
+        let runs = await_runs(&trio.nodes[0], "often", last_year, |runs| runs.len() >= 2);
+        assert!(!runs.contains(&true), "{runs:?}");
     }
-    let doctor = node.say(&["doctor"]);
-    assert!(doctor.out.contains("the schedule rare: the run for") && doctor.out.contains("too early"), "{doctor:?}");
-}
-
-#[test]
-#[ignore = "needs faketime"]
-fn a_clock_that_jumps_starts_no_run_against_the_only_other_one() {
-    rc_rig::needs!(Program("faketime"));
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let clock = |node: &Device| dir.path().join(&node.name);
-    let mut trio = Trio::start_with(&[], |node| follow_clock(node, &clock(node)));
-    trio.nodes[2].kill();
-    let last_year = add(&trio.nodes[0], "often", "every 10s") + 1;
-
-    set_clock(&clock(&trio.nodes[1]), AHEAD);
-    let runs = await_runs(&trio.nodes[0], "often", last_year, |runs| runs.len() >= 2);
-    assert!(!runs.contains(&true), "{runs:?}");
 }

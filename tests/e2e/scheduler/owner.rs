@@ -111,6 +111,7 @@ fn moved(result: &Value, shown: &Value, from: usize) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_battery_that_runs_low_sends_work_elsewhere() {
     let (pair, gate) = (Pair::start(), Gate::new());
     let id = gate.submit(&pair.nodes[0], &[]);

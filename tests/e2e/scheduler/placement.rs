@@ -30,6 +30,7 @@ fn would_fetch(node: &Device) -> [Option<u64>; 3] {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_command_runs_where_its_file_is_and_explain_says_what_others_would_fetch() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = equal_devices(here.path());
@@ -57,6 +58,7 @@ fn a_command_runs_where_its_file_is_and_explain_says_what_others_would_fetch() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_steps_of_a_flow_follow_their_files() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = equal_devices(here.path());
@@ -111,34 +113,39 @@ fn drawn(node: &Device, here: &Path, columns: usize, line: &str) -> Vec<String> 
     lines.map(|(line, _)| line.to_owned()).collect()
 }
 
-#[test]
-fn a_terminal_shows_a_bar_for_each_slow_step_and_pipes_and_json_show_none() {
-    let here = tempfile::tempdir().expect("a temporary directory");
-    let trio = Trio::start(&["--allow", "command", "--policy", "upload.max=1MiB"]);
-    let (attic, here) = (&trio.nodes[0], here.path());
-    let has_bar = |lines: &[String], what: &str| {
-        let is_bar =
-            |line: &String| line.starts_with(what) && line.contains(" of 3.0 MiB, ") && line.ends_with(" left");
-        assert!(lines.iter().any(is_bar), "{what}: {lines:#?}");
-    };
-    let new = "head -c 3M /dev/urandom > film";
-    let exec = format!("{new}; rc-node exec --only-device barn --in film --out copy -- sh -c 'tac film > copy'");
-    let lines = drawn(attic, here, 100, &exec);
-    has_bar(&lines, "barn fetches files [");
-    has_bar(&lines, "fetching results [");
+mod slow {
+    use super::*;
 
-    let submit = format!(r#"{new}; rc-node submit command --payload '{{"argv":["true"]}}' --in film"#);
-    has_bar(&drawn(attic, here, 100, &submit), "copying to ");
-    let lines = drawn(attic, here, 24, &submit);
-    assert!(lines.iter().any(|line| line.ends_with(" of 3.0 MiB")), "{lines:#?}");
-    assert!(lines.iter().all(|line| line.chars().count() < 24), "{lines:#?}");
+    #[test]
+    #[ignore = "takes long"]
+    fn a_terminal_shows_a_bar_for_each_slow_step_and_pipes_and_json_show_none() {
+        let here = tempfile::tempdir().expect("a temporary directory");
+        let trio = Trio::start(&["--allow", "command", "--policy", "upload.max=1MiB"]);
+        let (attic, here) = (&trio.nodes[0], here.path());
+        let has_bar = |lines: &[String], what: &str| {
+            let is_bar =
+                |line: &String| line.starts_with(what) && line.contains(" of 3.0 MiB, ") && line.ends_with(" left");
+            assert!(lines.iter().any(is_bar), "{what}: {lines:#?}");
+        };
+        let new = "head -c 3M /dev/urandom > film";
+        let exec = format!("{new}; rc-node exec --only-device barn --in film --out copy -- sh -c 'tac film > copy'");
+        let lines = drawn(attic, here, 100, &exec);
+        has_bar(&lines, "barn fetches files [");
+        has_bar(&lines, "fetching results [");
 
-    let slow_input = "(head -c 1M /dev/zero; sleep 2) | rc-node exec --only-device attic -i -- true";
-    let lines = drawn(attic, here, 80, slow_input);
-    assert!(lines.iter().any(|line| line.starts_with("storing files: 1.0 MiB")), "{lines:#?}");
+        let submit = format!(r#"{new}; rc-node submit command --payload '{{"argv":["true"]}}' --in film"#);
+        has_bar(&drawn(attic, here, 100, &submit), "copying to ");
+        let lines = drawn(attic, here, 24, &submit);
+        assert!(lines.iter().any(|line| line.ends_with(" of 3.0 MiB")), "{lines:#?}");
+        assert!(lines.iter().all(|line| line.chars().count() < 24), "{lines:#?}");
 
-    let submit = submit.replace("3M", "2M");
-    assert_eq!(drawn(attic, here, 100, &format!("{submit} -o json")), [""; 0]);
-    let piped = finish(shell(attic, here, &submit), b"");
-    assert!(piped.code == 0 && !piped.err.contains("MiB"), "{piped:?}");
+        let slow_input = "(head -c 1M /dev/zero; sleep 2) | rc-node exec --only-device attic -i -- true";
+        let lines = drawn(attic, here, 80, slow_input);
+        assert!(lines.iter().any(|line| line.starts_with("storing files: 1.0 MiB")), "{lines:#?}");
+
+        let submit = submit.replace("3M", "2M");
+        assert_eq!(drawn(attic, here, 100, &format!("{submit} -o json")), [""; 0]);
+        let piped = finish(shell(attic, here, &submit), b"");
+        assert!(piped.code == 0 && !piped.err.contains("MiB"), "{piped:?}");
+    }
 }

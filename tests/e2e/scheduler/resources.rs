@@ -88,38 +88,6 @@ fn a_task_without_room_beside_a_service_holds_up_nothing() {
 }
 
 #[test]
-fn work_waits_for_the_room_of_a_service_that_is_slow_to_stop() {
-    let (_dir, node) = node();
-    let most = memory(&node, 0.7);
-    let little = memory(&node, 0.05);
-    // It takes longer to stop than any client waits for a task that no device can run.
-    let serve = |name, memory, version| {
-        let script = "trap 'sleep 7; exit' TERM; sleep 600 & wait";
-        let added = node.say(&["serve", "add", name, "--memory", memory, "--", "sh", "-c", script, version]);
-        assert_eq!(added.code, 0, "{added:?}");
-    };
-    let plan = || node.say(&["plan", "echo", "--memory", &most]);
-
-    serve("chatbot", &most, "1");
-    serve("chatbot", &most, "2");
-    node.say(&["serve", "rm", "chatbot"]);
-    serve("speech", &most, "1");
-
-    // This stop frees too little.
-    serve("notes", &little, "1");
-    serve("wiki", &little, "1");
-    node.say(&["serve", "rm", "notes"]);
-    let refused = plan();
-    assert!(refused.code == 7 && refused.out.contains("beside its services (notes, speech, wiki)"), "{refused:?}");
-
-    node.say(&["serve", "rm", "speech"]);
-    let planned = plan();
-    assert!(planned.code == 0 && planned.out.contains("until the service speech has stopped on attic"), "{planned:?}");
-    let ran = node.say(&["exec", "--memory", &most, "--", "echo", "ran"]);
-    assert_eq!(ran.out, "ran\n", "{ran:?}");
-}
-
-#[test]
 fn a_command_without_memory_is_repeated_until_it_was_alone() {
     let (_dir, node) = node();
     let neighbour = sleeper(&node, &[]);
@@ -141,5 +109,45 @@ fn show_and_the_summary_of_a_batch_have_the_usage() {
     let summary = node.say(&["batch", "submit", "--array", "1-2", "--wait", "--", "seq", "100000"]).out;
     for text in [summary, node.say(&["show", "last"]).out] {
         assert!(text.contains(" s CPU time, ") && text.contains(" MB peak memory"), "{text}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn work_waits_for_the_room_of_a_service_that_is_slow_to_stop() {
+        let (_dir, node) = node();
+        let most = memory(&node, 0.7);
+        let little = memory(&node, 0.05);
+        // It takes longer to stop than any client waits for a task that no device can run.
+        let serve = |name, memory, version| {
+            let script = "trap 'sleep 7; exit' TERM; sleep 600 & wait";
+            let added = node.say(&["serve", "add", name, "--memory", memory, "--", "sh", "-c", script, version]);
+            assert_eq!(added.code, 0, "{added:?}");
+        };
+        let plan = || node.say(&["plan", "echo", "--memory", &most]);
+
+        serve("chatbot", &most, "1");
+        serve("chatbot", &most, "2");
+        node.say(&["serve", "rm", "chatbot"]);
+        serve("speech", &most, "1");
+
+        // This stop frees too little.
+        serve("notes", &little, "1");
+        serve("wiki", &little, "1");
+        node.say(&["serve", "rm", "notes"]);
+        let refused = plan();
+        assert!(refused.code == 7 && refused.out.contains("beside its services (notes, speech, wiki)"), "{refused:?}");
+
+        node.say(&["serve", "rm", "speech"]);
+        let planned = plan();
+        assert!(
+            planned.code == 0 && planned.out.contains("until the service speech has stopped on attic"),
+            "{planned:?}"
+        );
+        let ran = node.say(&["exec", "--memory", &most, "--", "echo", "ran"]);
+        assert_eq!(ran.out, "ran\n", "{ran:?}");
     }
 }

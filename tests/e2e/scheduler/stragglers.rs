@@ -48,6 +48,7 @@ fn peer(by: &Device, of: &str) -> Value {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_straggler_is_overtaken_by_its_copy_and_stopped() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let nodes = devices(&dir);

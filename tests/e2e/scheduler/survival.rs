@@ -158,6 +158,7 @@ fn a_data_directory_in_use_refuses_a_second_node() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_demo_survives_a_kill_takes_commands_and_leaves_nothing() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let printed = rc_rig::shell::Workplace::new(&device(&dir, "demo", &[])).ok(r#"

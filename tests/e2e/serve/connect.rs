@@ -121,6 +121,7 @@ fn a_command_beside_a_service_has_its_files_secrets_and_port() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_program_gets_its_time_to_stop_and_a_kill_is_reported() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &SERVING);

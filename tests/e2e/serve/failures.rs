@@ -8,6 +8,7 @@ use rc_rig::wait::until;
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "takes long"]
 fn a_crashing_program_is_restarted_with_growing_pauses_then_elsewhere_and_the_user_is_told() {
     let (trio, receiver) = (Trio::start(&SERVING), WebhookReceiver::start());
     let attic = &trio.nodes[0];
@@ -114,6 +115,7 @@ fn two_revisions_never_write_the_same_files_at_once_and_a_failing_one_is_withdra
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_revision_that_has_made_room_for_a_failing_one_returns_also_on_trial() {
     let trio = Trio::start(&SERVING);
     let attic = &trio.nodes[0];

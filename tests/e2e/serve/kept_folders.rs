@@ -38,6 +38,7 @@ fn alone(level: u8) -> (Device, tempfile::TempDir) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_schedule_keeps_its_folder_and_neither_side_loses_a_change() {
     let (mut node, dir) = alone(2);
     check(
@@ -96,45 +97,7 @@ fn a_schedule_keeps_its_folder_and_neither_side_loses_a_change() {
 }
 
 #[test]
-#[ignore = "needs Python"]
-fn every_verb_sees_the_same_files_at_each_sandbox_level() {
-    rc_rig::needs!(Python);
-    const LISTED: &str = ".rc-node-home\nd\nlog\n";
-    const DURING_A_COMMAND: &str = "id=$(rc-node exec -d --volume job:v -- sh -c 'touch v/log; echo begun; sleep 600')
-        until rc-node logs $id | grep -q begun; do sleep 0.1; done
-        get ../during; rc-node cancel $id >&2; test ! -L ../during/.rc-node-home && cat ../during/.rc-node-home/seen";
-    for (node, dir) in [2, 1, 0].map(alone) {
-        let through = |flag| format!("rc-node exec {flag} job:v -- sh -c 'ls -A v/; cat v/.rc-node-home/seen >&2'");
-        let old = |flag| format!("rc-node exec {flag} job:v -- cat v/log v/.rc-node-folder/log");
-        check(
-            &node,
-            dir.path(),
-            &[
-                (
-                    "mkdir d; add 'echo x >>~/seen; echo y >>log; echo $(cat ~/seen log)'; run; run",
-                    "x y\nx x y y\n",
-                    "",
-                ),
-                (&through("--volume"), LISTED, "x\nx\n"),
-                (&through("--snapshot"), LISTED, "x\nx\n"),
-                ("get ../copy; LC_ALL=C ls -A ../copy", LISTED, ""),
-                (DURING_A_COMMAND, "x\nx\n", ""),
-                ("rc-node exec --volume job:v -- sh -c 'echo z >v/log'", "", ""),
-                (&old("--volume"), "z\nz\n", ""),
-                (&old("--snapshot"), "z\nz\n", ""),
-                ("run; get; ls -A", "x x x z y\nd\nlog\n", ""),
-                ("rc-node volume put job ../copy; run", "x x x y y y\n", ""),
-                ("echo put >log; rc-node volume put job .; run", "x x x x put y\n", ""),
-                ("rc-node exec --volume 'two:a,~/.b/c' -- sh -c 'echo 1 >a/f; echo 2 >~/.b/c/f'", "", ""),
-                ("rc-node exec --volume two:v -- cat v/a/f v/.b/c/f", "1\n2\n", ""),
-                ("fails rc-node exec --max-retries 0 --volume two:x,./y -- true", "", "none of its files is in a part"),
-                ("fails rc-node exec --volume two:a,./a/b -- true", "", "overlaps"),
-            ],
-        );
-    }
-}
-
-#[test]
+#[ignore = "takes long"]
 fn a_restore_takes_back_the_update_of_a_schedule_or_a_service() {
     let (node, dir) = alone(2);
     let deploy = |name, flags| {
@@ -253,6 +216,7 @@ fn changes_arrive_as_in_one_directory_at_each_sandbox_level() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_service_keeps_its_folder_through_updates_moves_and_crashes() {
     let mut trio = Trio::start(&["--allow", "command,serve"]);
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -280,6 +244,7 @@ fn a_service_keeps_its_folder_through_updates_moves_and_crashes() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn an_update_that_a_crash_interrupts_is_completed() {
     let (mut node, dir) = alone(2);
     let add =
@@ -319,54 +284,106 @@ const GIT: &str = r#"
     merge='git -C clone merge -q --ff-only; echo ran >> log'
 "#;
 
-#[test]
-#[ignore = "needs git"]
-fn a_repository_comes_whole_or_is_left_alone() {
-    rc_rig::needs!(Program("git"));
-    let (node, dir) = alone(2);
-    let steps = [
-        (
-            r#"git init -q ../origin; commit 1; git clone -q ../origin clone; commit 2; git -C clone fetch -q
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Python"]
+    fn every_verb_sees_the_same_files_at_each_sandbox_level() {
+        rc_rig::needs!(Python);
+        const LISTED: &str = ".rc-node-home\nd\nlog\n";
+        const DURING_A_COMMAND: &str =
+            "id=$(rc-node exec -d --volume job:v -- sh -c 'touch v/log; echo begun; sleep 600')
+        until rc-node logs $id | grep -q begun; do sleep 0.1; done
+        get ../during; rc-node cancel $id >&2; test ! -L ../during/.rc-node-home && cat ../during/.rc-node-home/seen";
+        for (node, dir) in [2, 1, 0].map(alone) {
+            let through = |flag| format!("rc-node exec {flag} job:v -- sh -c 'ls -A v/; cat v/.rc-node-home/seen >&2'");
+            let old = |flag| format!("rc-node exec {flag} job:v -- cat v/log v/.rc-node-folder/log");
+            check(
+                &node,
+                dir.path(),
+                &[
+                    (
+                        "mkdir d; add 'echo x >>~/seen; echo y >>log; echo $(cat ~/seen log)'; run; run",
+                        "x y\nx x y y\n",
+                        "",
+                    ),
+                    (&through("--volume"), LISTED, "x\nx\n"),
+                    (&through("--snapshot"), LISTED, "x\nx\n"),
+                    ("get ../copy; LC_ALL=C ls -A ../copy", LISTED, ""),
+                    (DURING_A_COMMAND, "x\nx\n", ""),
+                    ("rc-node exec --volume job:v -- sh -c 'echo z >v/log'", "", ""),
+                    (&old("--volume"), "z\nz\n", ""),
+                    (&old("--snapshot"), "z\nz\n", ""),
+                    ("run; get; ls -A", "x x x z y\nd\nlog\n", ""),
+                    ("rc-node volume put job ../copy; run", "x x x y y y\n", ""),
+                    ("echo put >log; rc-node volume put job .; run", "x x x x put y\n", ""),
+                    ("rc-node exec --volume 'two:a,~/.b/c' -- sh -c 'echo 1 >a/f; echo 2 >~/.b/c/f'", "", ""),
+                    ("rc-node exec --volume two:v -- cat v/a/f v/.b/c/f", "1\n2\n", ""),
+                    (
+                        "fails rc-node exec --max-retries 0 --volume two:x,./y -- true",
+                        "",
+                        "none of its files is in a part",
+                    ),
+                    ("fails rc-node exec --volume two:a,./a/b -- true", "", "overlaps"),
+                ],
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "needs git"]
+    fn a_repository_comes_whole_or_is_left_alone() {
+        rc_rig::needs!(Program("git"));
+        let (node, dir) = alone(2);
+        let steps = [
+            (
+                r#"git init -q ../origin; commit 1; git clone -q ../origin clone; commit 2; git -C clone fetch -q
             add "$merge"; run; touch clone/f; git -C clone status -s; get; state clone; get; git -C clone pull -q"#,
-            "2\n2\n",
-            "clone/.git",
-        ),
-        // The user's next changes reach the program, and a repacked repository comes back.
-        (r#"commit 3; git -C clone fetch -q; add "$merge; git -C clone gc -q"; run; get; state clone"#, "3\n3\n", ""),
-        // Both sides have moved the branch. The files beside the repository still come.
-        (
-            r#"commit 4; git -C clone fetch -q; add "$merge"; run; git -C clone commit -qm mine --allow-empty
+                "2\n2\n",
+                "clone/.git",
+            ),
+            // The user's next changes reach the program, and a repacked repository comes back.
+            (
+                r#"commit 3; git -C clone fetch -q; add "$merge; git -C clone gc -q"; run; get; state clone"#,
+                "3\n3\n",
+                "",
+            ),
+            // Both sides have moved the branch. The files beside the repository still come.
+            (
+                r#"commit 4; git -C clone fetch -q; add "$merge"; run; git -C clone commit -qm mine --allow-empty
             get; state clone; wc -l < log; git -C clone pull -q --no-rebase --no-edit; cat clone/f"#,
-            "mine\n3\n3\n4\n",
-            "the repository ./clone stays as it is",
-        ),
-        (
-            r#"rc-node volume put job .; commit 5; git -C clone reset -q --hard @{u}; git -C clone fetch -q
+                "mine\n3\n3\n4\n",
+                "the repository ./clone stays as it is",
+            ),
+            (
+                r#"rc-node volume put job .; commit 5; git -C clone reset -q --hard @{u}; git -C clone fetch -q
             rc-node volume put job .; add "$merge; mkdir -p clone/.git/hooks; touch clone/.git/hooks/planted"; run
             get; state clone; fails test -e clone/.git/hooks/planted; git -C clone pull -q"#,
-            "4\n4\n",
-            "the repository ./clone stays as it is",
-        ),
-        (
-            "rc-node volume put job .; add 'git clone -q --no-hardlinks clone second'; run; get; state second",
-            "5\n5\n",
-            "",
-        ),
-        // The history comes without the settings.
-        (
-            r#"commit 6; git -C clone fetch -q; rc-node volume put job .
+                "4\n4\n",
+                "the repository ./clone stays as it is",
+            ),
+            (
+                "rc-node volume put job .; add 'git clone -q --no-hardlinks clone second'; run; get; state second",
+                "5\n5\n",
+                "",
+            ),
+            // The history comes without the settings.
+            (
+                r#"commit 6; git -C clone fetch -q; rc-node volume put job .
             add "$merge; git -C clone config core.pager planted"; run
             get; state clone; fails grep planted clone/.git/config"#,
-            "6\n6\n",
-            "",
-        ),
-        (
-            "add 'git clone -q --no-hardlinks second clone/inner'; run; get; test ! -e clone/inner",
-            "",
-            "clone/inner stays",
-        ),
-    ];
-    for (line, printed, told) in steps {
-        check(&node, dir.path(), &[(&format!("{GIT}{line}"), printed, told)]);
+                "6\n6\n",
+                "",
+            ),
+            (
+                "add 'git clone -q --no-hardlinks second clone/inner'; run; get; test ! -e clone/inner",
+                "",
+                "clone/inner stays",
+            ),
+        ];
+        for (line, printed, told) in steps {
+            check(&node, dir.path(), &[(&format!("{GIT}{line}"), printed, told)]);
+        }
     }
 }

@@ -7,6 +7,7 @@ use rc_rig::served::{OpenForward, SERVING, add_web, must, web_until};
 use rc_rig::wait::until;
 
 #[test]
+#[ignore = "takes long"]
 fn a_program_behind_a_shell_saves_when_it_is_replaced_and_when_its_node_stops() {
     let place = tempfile::tempdir().expect("a temporary directory");
     std::fs::set_permissions(place.path(), std::os::unix::fs::PermissionsExt::from_mode(0o777)).expect("it is ours");

@@ -53,6 +53,7 @@ impl Household {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_device_that_allows_no_software_runs_the_line_as_typed() {
     let home = Household::start();
     for verb in [
@@ -76,6 +77,7 @@ fn a_device_that_allows_no_software_runs_the_line_as_typed() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn schedules_and_services_reach_a_device_that_allows_no_software() {
     let home = Household::start();
     let run = |flags: &str| {

@@ -117,25 +117,6 @@ fn systems_share_one_base_without_the_essentials_of_further_sources() {
 }
 
 #[test]
-#[ignore = "needs sandbox level 2, apt and BusyBox"]
-fn files_that_nobody_can_download_are_replaced_unless_the_release_would_change() {
-    let home = Household::start();
-    let pro = serve_with_login(home.dir.path().join("pro"));
-    home.prepare(&format!(
-        "for name in paid early late; do program ubuntu $name 1; done; publish ubuntu amd64
-        program pro paid 1+esm1; publish pro amd64
-        for device in attic barn; do sources $device copy:$PWD/ubuntu {pro}; done
-        for name in early late; do rc-node schedule add $name @yearly --with apt:$name -- $name; done
-        pack ubuntu netbase 2; program ubuntu late 2; publish ubuntu amd64"
-    ));
-
-    home.check("attic", "--with apt:paid -- paid", "paid 1\n", "");
-    home.check("attic", "--with apt:early -- early", "early 1\n", "");
-    let said = home.exec("attic", "--with apt:late -- late");
-    assert!(said.code != 0 && said.err.contains("software update"), "{said:?}");
-}
-
-#[test]
 #[ignore = "needs sandbox level 2, apt, BusyBox and Debian's jq"]
 fn a_program_whose_package_no_source_has_travels_as_a_file() {
     rc_rig::needs!(Program("/usr/bin/jq"));
@@ -203,4 +184,27 @@ fn a_command_keeps_the_added_system_that_it_needs() {
     // A system that the user has asked for is never left out.
     let said = home.exec("attic", "--max-retries 0 --with apt:tool -- sh -c 'tool; tac'");
     assert!(said.code == 127 && said.out == "tool 1\n", "{said:?}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs sandbox level 2, apt and BusyBox"]
+    fn files_that_nobody_can_download_are_replaced_unless_the_release_would_change() {
+        let home = Household::start();
+        let pro = serve_with_login(home.dir.path().join("pro"));
+        home.prepare(&format!(
+            "for name in paid early late; do program ubuntu $name 1; done; publish ubuntu amd64
+        program pro paid 1+esm1; publish pro amd64
+        for device in attic barn; do sources $device copy:$PWD/ubuntu {pro}; done
+        for name in early late; do rc-node schedule add $name @yearly --with apt:$name -- $name; done
+        pack ubuntu netbase 2; program ubuntu late 2; publish ubuntu amd64"
+        ));
+
+        home.check("attic", "--with apt:paid -- paid", "paid 1\n", "");
+        home.check("attic", "--with apt:early -- early", "early 1\n", "");
+        let said = home.exec("attic", "--with apt:late -- late");
+        assert!(said.code != 0 && said.err.contains("software update"), "{said:?}");
+    }
 }

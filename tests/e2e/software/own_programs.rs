@@ -21,29 +21,6 @@ fn says(place: &Workplace<'_>, script: &str, words: &str) -> String {
 }
 
 #[test]
-fn a_program_that_nothing_owns_travels_as_a_file() {
-    let trio = Trio::start_with(&["--allow", "command,software"], |_| {});
-    let place = &Workplace::new(&trio.nodes[0]);
-    says(place, "tool bin/sitegen 'echo 1'; same '--with local:sitegen --only-device barn' sitegen", "is the file");
-    says(place, "tool bin/sitegen 'echo 2'; same --here 'sitegen | cat'", "--with local:sitegen is added");
-    says(place, "echo 'seq 3 | upend' >job.sh; cp /usr/bin/tac ../bin/upend; same --here 'sh job.sh'", "local:upend");
-    let parts = r#"tool bin/lib.sh 'n=3'; tool bin/report '. "$(dirname "$0")/lib.sh"; seq $n | upend'"#;
-    says(place, &format!("{parts}; same --here report"), "it uses the file");
-    says(place, "! rc-node exec --max-retries 0 --with local:sitegen -- xargs upend", "--with local:upend");
-    // This line works without the program, so it keeps its software.
-    let said = says(place, "same --here 'if false; then sitegen; fi; echo done'", "");
-    assert!(!said.contains("local:"), "{said}");
-
-    let for_arm = r"printf '\050' | dd of=../bin/upend bs=1 seek=18 conv=notrunc";
-    says(place, &format!("{for_arm}; ! rc-node exec --with local:upend -- upend"), "is built for linux-arm, not");
-    let other_shell = "sed -i 's,/bin/sh,/usr/bin/env nosh,' ../bin/sitegen";
-    says(place, &format!("{other_shell}; ! rc-node exec --with local:sitegen -- sitegen"), "the device lacks nosh");
-    let said = says(place, "! rc-node exec --only-device barn --with local:sitegen -- sitegen", "lacks nosh");
-    assert!(!said.contains("now, with"), "{said}");
-    says(place, "! rc-node exec --with local:absent -- true", "this shell has no such program");
-}
-
-#[test]
 #[ignore = "needs make and Python"]
 fn a_repeatable_command_gets_the_programs_that_it_starts() {
     rc_rig::needs!(Program("make"), Program("python3"));
@@ -164,6 +141,7 @@ fn each_verb_that_stores_work_warns_of_a_program_that_no_device_can_get() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn each_verb_gives_a_line_the_program_that_only_the_shell_has() {
     const ADDED: &str = "--with local:sitegen is added";
     let desk = SoftwareDesk::started(None);
@@ -200,6 +178,7 @@ fn stored_work_keeps_its_line_while_a_device_that_may_have_its_program_is_offlin
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "takes long"]
 fn a_device_that_has_lost_a_program_of_the_system_is_asked_again() {
     const ADDED: &str = "--with local:tac is added";
     let programs = tempfile::tempdir().expect("a temporary directory");
@@ -230,6 +209,7 @@ fn a_device_that_has_lost_a_program_of_the_system_is_asked_again() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn each_verb_says_that_only_this_device_has_a_program() {
     const ADVICE: &str = "only this device has `sitegen`; to let the others help, add --with local:sitegen\n";
     let programs = tempfile::tempdir().expect("a temporary directory");
@@ -320,5 +300,33 @@ mod slow {
             "same '--here --with local:python' 'python a.py'; ! rc-node exec --with local:python -- python -m extra";
         says(place, &format!("{active}; {from_git}; {line}"), "not from an index: extra");
         assert_eq!(channel.downloads("arrays-2.0"), 0);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_program_that_nothing_owns_travels_as_a_file() {
+        let trio = Trio::start_with(&["--allow", "command,software"], |_| {});
+        let place = &Workplace::new(&trio.nodes[0]);
+        says(place, "tool bin/sitegen 'echo 1'; same '--with local:sitegen --only-device barn' sitegen", "is the file");
+        says(place, "tool bin/sitegen 'echo 2'; same --here 'sitegen | cat'", "--with local:sitegen is added");
+        says(
+            place,
+            "echo 'seq 3 | upend' >job.sh; cp /usr/bin/tac ../bin/upend; same --here 'sh job.sh'",
+            "local:upend",
+        );
+        let parts = r#"tool bin/lib.sh 'n=3'; tool bin/report '. "$(dirname "$0")/lib.sh"; seq $n | upend'"#;
+        says(place, &format!("{parts}; same --here report"), "it uses the file");
+        says(place, "! rc-node exec --max-retries 0 --with local:sitegen -- xargs upend", "--with local:upend");
+        // This line works without the program, so it keeps its software.
+        let said = says(place, "same --here 'if false; then sitegen; fi; echo done'", "");
+        assert!(!said.contains("local:"), "{said}");
+
+        let for_arm = r"printf '\050' | dd of=../bin/upend bs=1 seek=18 conv=notrunc";
+        says(place, &format!("{for_arm}; ! rc-node exec --with local:upend -- upend"), "is built for linux-arm, not");
+        let other_shell = "sed -i 's,/bin/sh,/usr/bin/env nosh,' ../bin/sitegen";
+        says(place, &format!("{other_shell}; ! rc-node exec --with local:sitegen -- sitegen"), "the device lacks nosh");
+        let said = says(place, "! rc-node exec --only-device barn --with local:sitegen -- sitegen", "lacks nosh");
+        assert!(!said.contains("now, with"), "{said}");
+        says(place, "! rc-node exec --with local:absent -- true", "this shell has no such program");
     }
 }

@@ -37,13 +37,6 @@ fn map_and_assistants_get_the_builds_and_the_notices_of_exec() {
 }
 
 #[test]
-#[ignore = "needs Python, micromamba and uv"]
-fn generated_projects_get_the_packages_of_uv_run() {
-    rc_rig::needs!(PackageManagers, Python);
-    check("Generated");
-}
-
-#[test]
 #[ignore = "needs Python, micromamba, uv and openssl"]
 fn notifications_and_downloads_take_the_proxy_and_the_authority_of_the_owner() {
     rc_rig::needs!(PackageManagers, Python, Program("openssl"));
@@ -120,5 +113,12 @@ mod slow {
     fn no_other_version_is_installed_without_a_word() {
         rc_rig::needs!(PackageManagers, Python);
         check("Versions");
+    }
+
+    #[test]
+    #[ignore = "needs Python, micromamba and uv"]
+    fn generated_projects_get_the_packages_of_uv_run() {
+        rc_rig::needs!(PackageManagers, Python);
+        check("Generated");
     }
 }

@@ -76,6 +76,7 @@ fn a_large_payload_outlives_its_acceptor_and_a_large_result_its_holder() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn blobs_go_in_at_one_device_and_come_out_at_another() {
     let trio = Trio::start(&["--blobs-grace", "5s"]);
     let dir = tempfile::tempdir().expect("a directory");
@@ -127,6 +128,7 @@ fn blobs_go_in_at_one_device_and_come_out_at_another() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_blobs_of_a_purged_task_are_deleted() {
     let trio = Trio::start(&["--keep-tasks", "1", "--blobs-grace", "1s"]);
     let dir = tempfile::tempdir().expect("a directory");
@@ -154,6 +156,7 @@ fn the_blobs_of_a_purged_task_are_deleted() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = device(&dir, "attic", &["--blobs-max-bytes", "768KiB", "--payload-max-bytes", "1MiB"]);

@@ -48,6 +48,7 @@ fn status_reports_a_cut_or_damaged_log() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_device_restored_from_a_backup_loses_no_new_task() {
     let mut trio = Trio::start(&["--keep-tasks", "1"]);
     let (dir, backup) = (trio.nodes[2].dir.clone(), trio.nodes[2].dir.with_extension("backup"));

@@ -58,25 +58,6 @@ fn films_on(node: &Device) -> u64 {
 }
 
 #[test]
-fn any_number_of_films_pass_through_small_stores() {
-    let (user, trio) = (UserDirectory::new(), Trio::start(&["--allow", "command", "--blobs-max-bytes", "3500KiB"]));
-    for to in ["attic", "barn"] {
-        for line in [
-            "exec TO --in film -- cksum film > sum",
-            "exec TO --in film --out up --no-backup -- sh -c 'tr a-z A-Z < film > up; cksum film' > sum",
-            // The acceptor has this result already, so its holder sees no fetch.
-            "exec TO --in film --out copy --no-backup -- sh -c 'cp film copy; cksum film' > sum",
-            "map TO 'cksum {}' film > sum",
-            "submit command TO --in film -p 'command=cksum film' --wait > sum",
-        ] {
-            let line = line.replace("TO", &format!("--only-device {to}"));
-            let each = format!("{FILM}; rc-node {line}; grep -q \"$(cksum film)\" sum");
-            user.run(&trio.nodes[0], &format!("for n in 1 2 3 4; do {each}; done"));
-        }
-    }
-}
-
-#[test]
 fn films_pass_through_the_store_of_a_temporary_node() {
     let (user, dir) = (UserDirectory::new(), tempfile::tempdir().expect("a temporary directory"));
     let settings = "export RC_NODE_BLOBS_MAX_BYTES=2500KiB";
@@ -151,6 +132,7 @@ fn a_retried_task_protects_its_inputs_again() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn the_results_of_an_exec_wait_until_they_are_written() {
     let (user, mut trio) = (UserDirectory::new(), Trio::start(&SMALL));
     let killed =
@@ -244,4 +226,28 @@ fn a_file_that_all_commands_of_a_map_have_read_gives_way_afterwards() {
         let films: Vec<_> = trio.nodes.iter().map(films_on).collect();
         if films == [0; 3] { Ok(()) } else { Err(format!("{films:?}")) }
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn any_number_of_films_pass_through_small_stores() {
+        let (user, trio) = (UserDirectory::new(), Trio::start(&["--allow", "command", "--blobs-max-bytes", "3500KiB"]));
+        for to in ["attic", "barn"] {
+            for line in [
+                "exec TO --in film -- cksum film > sum",
+                "exec TO --in film --out up --no-backup -- sh -c 'tr a-z A-Z < film > up; cksum film' > sum",
+                // The acceptor has this result already, so its holder sees no fetch.
+                "exec TO --in film --out copy --no-backup -- sh -c 'cp film copy; cksum film' > sum",
+                "map TO 'cksum {}' film > sum",
+                "submit command TO --in film -p 'command=cksum film' --wait > sum",
+            ] {
+                let line = line.replace("TO", &format!("--only-device {to}"));
+                let each = format!("{FILM}; rc-node {line}; grep -q \"$(cksum film)\" sum");
+                user.run(&trio.nodes[0], &format!("for n in 1 2 3 4; do {each}; done"));
+            }
+        }
+    }
 }

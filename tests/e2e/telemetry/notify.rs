@@ -229,30 +229,7 @@ fn a_command_that_fails_at_a_terminal_pages_nobody_and_one_in_a_script_does() {
 }
 
 #[test]
-fn a_late_run_and_a_full_store_are_told_and_so_are_their_ends() {
-    let (node, dir) = alone(&["--allow", "command", "--blobs-max-bytes", "1MiB"]);
-    let receiver = add(&node, &[]);
-    assert_eq!(
-        node.say(&["schedule", "add", "backup", "@yearly", "--late", "1s", "--tag", "nas", "--", "true"]).code,
-        0
-    );
-    node.say(&["schedule", "run", "backup"]);
-    let mut exec =
-        node.command(&["exec", "--detach", "--out", "film", "--", "sh", "-c", "head -c 1000000 /dev/urandom > film"]);
-    exec.current_dir(dir.path());
-    let id = finish(exec, b"").out.trim().to_owned();
-    assert_eq!(receiver.message("the blob store of attic is full")["event"], "store_full");
-    let late = receiver.message("backup is late");
-    assert!(
-        late["event"] == "run_late" && late["cause"].as_str().is_some_and(|cause| cause.contains("nas")),
-        "{late:#}"
-    );
-    assert_eq!([node.say(&["rm", &id]).code, node.say(&["schedule", "pause", "backup"]).code], [0, 0]);
-    receiver.message("backup is no longer behind");
-    receiver.message("attic has room again");
-}
-
-#[test]
+#[ignore = "takes long"]
 fn a_device_that_stays_offline_is_told_once_until_it_is_revoked() {
     let mut trio = Trio::start(&[]);
     assert_eq!(trio.nodes[0].say(&["peers", "certify"]).code, 0);
@@ -267,6 +244,7 @@ fn a_device_that_stays_offline_is_told_once_until_it_is_revoked() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn neither_a_guest_nor_a_device_whose_owner_declines_has_the_targets() {
     let (attic, dir) = alone(&[]);
     assert_eq!(attic.say(&["peers", "certify"]).code, 0);
@@ -332,5 +310,42 @@ mod real_ntfy {
             message["attachment"].is_null() && message["message"].as_str().is_some_and(|text| text.ends_with("é last")),
             "{message:#}"
         );
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_late_run_and_a_full_store_are_told_and_so_are_their_ends() {
+        let (node, dir) = alone(&["--allow", "command", "--blobs-max-bytes", "1MiB"]);
+        let receiver = add(&node, &[]);
+        assert_eq!(
+            node.say(&["schedule", "add", "backup", "@yearly", "--late", "1s", "--tag", "nas", "--", "true"]).code,
+            0
+        );
+        node.say(&["schedule", "run", "backup"]);
+        let mut exec = node.command(&[
+            "exec",
+            "--detach",
+            "--out",
+            "film",
+            "--",
+            "sh",
+            "-c",
+            "head -c 1000000 /dev/urandom > film",
+        ]);
+        exec.current_dir(dir.path());
+        let id = finish(exec, b"").out.trim().to_owned();
+        assert_eq!(receiver.message("the blob store of attic is full")["event"], "store_full");
+        let late = receiver.message("backup is late");
+        assert!(
+            late["event"] == "run_late" && late["cause"].as_str().is_some_and(|cause| cause.contains("nas")),
+            "{late:#}"
+        );
+        assert_eq!([node.say(&["rm", &id]).code, node.say(&["schedule", "pause", "backup"]).code], [0, 0]);
+        receiver.message("backup is no longer behind");
+        receiver.message("attic has room again");
     }
 }

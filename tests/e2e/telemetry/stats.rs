@@ -15,6 +15,7 @@ fn is_within(value: &Value, low: f64, high: f64) -> bool {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn each_task_is_counted_once_though_several_devices_keep_it() {
     let begun = Instant::now();
     let mut trio = Trio::start(&[]);

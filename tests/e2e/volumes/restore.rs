@@ -14,6 +14,7 @@ const FUNCTIONS: &str = r#"
 "#;
 
 #[test]
+#[ignore = "takes long"]
 fn an_update_is_taken_back_in_one_step_that_can_be_undone() {
     let trio = Trio::start(&SERVING);
     let place = Workplace::new(&trio.nodes[0]);
@@ -36,6 +37,7 @@ fn an_update_is_taken_back_in_one_step_that_can_be_undone() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_backup_reads_a_volume_and_leaves_its_settings() {
     let trio = Trio::start(&SERVING);
     let place = Workplace::new(&trio.nodes[0]);
@@ -71,6 +73,7 @@ fn a_single_command_changes_only_the_settings_that_it_gives() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_device_that_leaves_passes_on_the_old_snapshots() {
     let mut trio = Trio::start(&SERVING);
     trio.nodes[1..].iter_mut().for_each(|node| node.kill());

@@ -104,11 +104,15 @@ fn round(lan: &mut Lan, acceptor: usize, step: usize) {
     lan.all_see_all();
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_flow_outlives_the_device_that_accepted_it_at_any_step() {
-    let mut lan = Lan::cluster(HOSTS, &[]);
-    for (acceptor, step) in [0, 1, 3, CHAIN.len()].into_iter().enumerate() {
-        round(&mut lan, acceptor, step);
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_flow_outlives_the_device_that_accepted_it_at_any_step() {
+        let mut lan = Lan::cluster(HOSTS, &[]);
+        for (acceptor, step) in [0, 1, 3, CHAIN.len()].into_iter().enumerate() {
+            round(&mut lan, acceptor, step);
+        }
     }
 }

@@ -74,38 +74,6 @@ fn all_clients_take_over(lan: &Lan, before_job: impl Fn()) {
     }
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
-    let mut lan = pair([HOLD, ""]);
-    lan.hosts[0].run("head -c 20M /dev/urandom > w/10.in");
-    for (signal, mbit) in [("KILL", Some(2)), ("TERM", Some(2)), ("KILL", None)] {
-        lan.net.shape(1, Link { mbit, ..Link::default() });
-        let (laptop, attic) = (&lan.hosts[0], &mut lan.devices[0]);
-        laptop.run_as_root("touch /usr/local/hold");
-        laptop.write("said", "");
-        std::thread::scope(|scope| {
-            scope.spawn(|| run_job(laptop, &format!("{BATCH} --only-device attic -- work {{}} 2> ../said")));
-            until("the batch runs", PATIENCE, || match laptop.run("cat said; rc-node ps --status running") {
-                said if said.contains("running  ") && said.contains("stored on") == mbit.is_none() => Ok(()),
-                said => Err(said),
-            });
-            attic.signal(signal);
-            until("the node ends", PATIENCE, || if attic.is_alive() { Err(String::new()) } else { Ok(()) });
-            until("the client misses it", PATIENCE, || match laptop.run("cat said") {
-                said if said.contains("waiting for it to start again") => Ok(()),
-                said => Err(said),
-            });
-            laptop.run_as_root("rm /usr/local/hold");
-            lan.net.shape(1, Link::default());
-            attic.start();
-        });
-        laptop.run("head -c 20M /dev/urandom > w/10.in");
-        lan.all_see_all();
-    }
-    assert_eq!(lan.hosts[0].run("rc-node batch ls -o id").lines().count(), 3, "none was submitted twice");
-}
-
 mod slow {
     use super::*;
 
@@ -163,5 +131,37 @@ mod slow {
             barn.start();
             lan.all_see_all();
         }
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
+        let mut lan = pair([HOLD, ""]);
+        lan.hosts[0].run("head -c 20M /dev/urandom > w/10.in");
+        for (signal, mbit) in [("KILL", Some(2)), ("TERM", Some(2)), ("KILL", None)] {
+            lan.net.shape(1, Link { mbit, ..Link::default() });
+            let (laptop, attic) = (&lan.hosts[0], &mut lan.devices[0]);
+            laptop.run_as_root("touch /usr/local/hold");
+            laptop.write("said", "");
+            std::thread::scope(|scope| {
+                scope.spawn(|| run_job(laptop, &format!("{BATCH} --only-device attic -- work {{}} 2> ../said")));
+                until("the batch runs", PATIENCE, || match laptop.run("cat said; rc-node ps --status running") {
+                    said if said.contains("running  ") && said.contains("stored on") == mbit.is_none() => Ok(()),
+                    said => Err(said),
+                });
+                attic.signal(signal);
+                until("the node ends", PATIENCE, || if attic.is_alive() { Err(String::new()) } else { Ok(()) });
+                until("the client misses it", PATIENCE, || match laptop.run("cat said") {
+                    said if said.contains("waiting for it to start again") => Ok(()),
+                    said => Err(said),
+                });
+                laptop.run_as_root("rm /usr/local/hold");
+                lan.net.shape(1, Link::default());
+                attic.start();
+            });
+            laptop.run("head -c 20M /dev/urandom > w/10.in");
+            lan.all_see_all();
+        }
+        assert_eq!(lan.hosts[0].run("rc-node batch ls -o id").lines().count(), 3, "none was submitted twice");
     }
 }

@@ -116,84 +116,6 @@ fn assert_absent(said: &impl std::fmt::Debug) {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn a_disk_in_a_running_sandbox_is_busy_until_the_program_has_ended() {
-    on_each_nas(PLUG, &[MEDIA], |nas| {
-        for grant in [&format!("{MEDIA}:/media"), USB, &format!("{USB}/dir {WRITES}")] {
-            nas.run(&format!("rc-node serve add films --allowed-path {grant} -- sleep 999"));
-            assert!(!nas.eject(), "{grant}");
-            nas.run("rc-node serve rm films");
-            nas.eject_soon();
-            nas.plug();
-        }
-
-        let waits = format!("echo begun; until test -e {USB}/done; do sleep 0.1; done");
-        let id =
-            nas.run(&format!("rc-node submit command --allowed-path {USB} -o id -p shell=true -p 'command={waits}'"));
-        nas.prints_soon(&format!("rc-node logs {id}"), "begun");
-        assert!(!nas.eject());
-        nas.run(&format!("touch {USB}/done; rc-node wait {id}"));
-        assert!(nas.eject());
-    });
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn an_idle_node_keeps_no_disk_busy_and_has_no_copy_of_it() {
-    on_each_nas(PLUG, &[MEDIA, USB], |nas| {
-        assert_eq!(nas.read_file(&format!("{USB}/film"))["result"]["content"], "film\n");
-        for grant in [MEDIA, USB] {
-            assert_eq!(nas.run(&format!("rc-node exec --allowed-path {grant} -- cat {USB}/film")), "film");
-            assert!(nas.eject(), "{grant}");
-            nas.plug();
-        }
-
-        assert_eq!(nas.call_warm(USB)["status"], "completed");
-        nas.eject_soon();
-        nas.plug();
-
-        // The spare sandbox is stopped, so that it cannot end between the unmount and the copy of the image.
-        // A sandbox is not kept if the news of the mount overtakes it, so this may take several commands.
-        let node = nas.host().run_as_root("pgrep --ns $$ --nslist uts -f '^rc-node run'");
-        let stop = format!("if pkill -STOP -P $(pgrep -d , -P {node}); then echo stopped; fi");
-        until("a spare sandbox is stopped", PATIENCE, || {
-            nas.run("rc-node exec -- true");
-            (nas.host().run_as_root(&stop) == "stopped").then_some(()).ok_or_else(String::new)
-        });
-        assert!(nas.eject());
-    });
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_later_disk_appears_in_a_service_with_the_rights_of_its_grant() {
-    on_each_nas("true", &[MEDIA], |nas| {
-        // Landlock does not restrict dates, so only a read-only mount refuses this.
-        let changes = "import os\nwhile True:\n  try: os.utime('/media/usb/film')\n  except OSError: pass";
-        nas.host().write("changes.py", changes);
-        nas.run(&format!(
-            "rc-node serve add reads --allowed-path {MEDIA}:/media --in changes.py -- python3 changes.py"
-        ));
-        nas.run(&format!("rc-node serve add writes --allowed-path {MEDIA} {WRITES} -- sleep 999"));
-        let date = "cd /home/user; mount -o loop image pulled; stat -c %y pulled/film; umount pulled";
-        let date = nas.host().run_as_root(date);
-
-        nas.plug();
-        for dir in ["/media/usb", USB] {
-            nas.prints_soon(&format!("rc-node serve exec reads -- cat {dir}/film"), "film\n");
-            nas.prints_soon(&format!("rc-node serve exec reads -- touch {dir}/film"), "Read-only file system");
-        }
-        assert_eq!(nas.run(&format!("stat -c %y {USB}/film")), date);
-        nas.prints_soon(&format!("rc-node serve exec writes -- cat {USB}/film"), "film\n");
-        nas.run(&format!("rc-node serve exec writes -- touch {USB}/new; test -e {USB}/new"));
-        assert!(!nas.eject());
-
-        nas.host().run_as_root(&format!("umount --lazy {USB}"));
-        nas.prints_soon("rc-node serve exec reads -- cat /media/usb/film", "No such file");
-    });
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_grant_that_comes_with_its_disk_works_without_a_restart() {
     on_each_nas("true", &[USB, &format!("{USB}/dir")], |nas| {
         assert_eq!(nas.call_warm(USB)["status"], "completed");
@@ -287,33 +209,115 @@ fn a_command_with_a_wider_grant_runs_but_cannot_fill_the_mount_point() {
     });
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_task_with_a_wider_grant_names_the_absent_disk_although_it_succeeds() {
-    on_each_nas(PLUG, &[MEDIA], |nas| {
-        let grant = format!("--allowed-path {MEDIA}");
-        assert_eq!(nas.run(&format!("rc-node exec {grant} -- ls {USB}/film 2>&1")), format!("{USB}/film"));
-        assert!(nas.eject());
+mod slow {
+    use super::*;
 
-        for line in [
-            &format!("exec {grant} -- ls {USB}"),
-            "show last",
-            "logs last",
-            &format!("exec --allow-filesystem -- ls {USB}"),
-            &format!("map {grant} 'ls {USB}; : {{}}' ::: 1"),
-        ] {
-            let said = nas.host().say(&format!("rc-node {line}"));
-            assert_eq!(said.code, 0, "{line}: {said:?}");
-            assert_absent(&said);
-        }
-        // The second call finds the process of the first.
-        for _ in 0..2 {
-            assert_absent(&nas.call_warm(MEDIA));
-        }
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_disk_in_a_running_sandbox_is_busy_until_the_program_has_ended() {
+        on_each_nas(PLUG, &[MEDIA], |nas| {
+            for grant in [&format!("{MEDIA}:/media"), USB, &format!("{USB}/dir {WRITES}")] {
+                nas.run(&format!("rc-node serve add films --allowed-path {grant} -- sleep 999"));
+                assert!(!nas.eject(), "{grant}");
+                nas.run("rc-node serve rm films");
+                nas.eject_soon();
+                nas.plug();
+            }
 
-        nas.run(&format!("rc-node schedule add backup @yearly {grant} -- ls {USB}; rc-node schedule run backup"));
-        nas.prints_soon("rc-node logs $(rc-node schedule history backup -o id)", "usb is not mounted");
-        nas.run(&format!("rc-node serve add films {grant} -- sleep 999"));
-        nas.prints_soon("rc-node serve logs films", "usb is not mounted");
-    });
+            let waits = format!("echo begun; until test -e {USB}/done; do sleep 0.1; done");
+            let id = nas
+                .run(&format!("rc-node submit command --allowed-path {USB} -o id -p shell=true -p 'command={waits}'"));
+            nas.prints_soon(&format!("rc-node logs {id}"), "begun");
+            assert!(!nas.eject());
+            nas.run(&format!("touch {USB}/done; rc-node wait {id}"));
+            assert!(nas.eject());
+        });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn an_idle_node_keeps_no_disk_busy_and_has_no_copy_of_it() {
+        on_each_nas(PLUG, &[MEDIA, USB], |nas| {
+            assert_eq!(nas.read_file(&format!("{USB}/film"))["result"]["content"], "film\n");
+            for grant in [MEDIA, USB] {
+                assert_eq!(nas.run(&format!("rc-node exec --allowed-path {grant} -- cat {USB}/film")), "film");
+                assert!(nas.eject(), "{grant}");
+                nas.plug();
+            }
+
+            assert_eq!(nas.call_warm(USB)["status"], "completed");
+            nas.eject_soon();
+            nas.plug();
+
+            // The spare sandbox is stopped, so that it cannot end between the unmount and the copy of the image.
+            // A sandbox is not kept if the news of the mount overtakes it, so this may take several commands.
+            let node = nas.host().run_as_root("pgrep --ns $$ --nslist uts -f '^rc-node run'");
+            let stop = format!("if pkill -STOP -P $(pgrep -d , -P {node}); then echo stopped; fi");
+            until("a spare sandbox is stopped", PATIENCE, || {
+                nas.run("rc-node exec -- true");
+                (nas.host().run_as_root(&stop) == "stopped").then_some(()).ok_or_else(String::new)
+            });
+            assert!(nas.eject());
+        });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_later_disk_appears_in_a_service_with_the_rights_of_its_grant() {
+        on_each_nas("true", &[MEDIA], |nas| {
+            // Landlock does not restrict dates, so only a read-only mount refuses this.
+            let changes = "import os\nwhile True:\n  try: os.utime('/media/usb/film')\n  except OSError: pass";
+            nas.host().write("changes.py", changes);
+            nas.run(&format!(
+                "rc-node serve add reads --allowed-path {MEDIA}:/media --in changes.py -- python3 changes.py"
+            ));
+            nas.run(&format!("rc-node serve add writes --allowed-path {MEDIA} {WRITES} -- sleep 999"));
+            let date = "cd /home/user; mount -o loop image pulled; stat -c %y pulled/film; umount pulled";
+            let date = nas.host().run_as_root(date);
+
+            nas.plug();
+            for dir in ["/media/usb", USB] {
+                nas.prints_soon(&format!("rc-node serve exec reads -- cat {dir}/film"), "film\n");
+                nas.prints_soon(&format!("rc-node serve exec reads -- touch {dir}/film"), "Read-only file system");
+            }
+            assert_eq!(nas.run(&format!("stat -c %y {USB}/film")), date);
+            nas.prints_soon(&format!("rc-node serve exec writes -- cat {USB}/film"), "film\n");
+            nas.run(&format!("rc-node serve exec writes -- touch {USB}/new; test -e {USB}/new"));
+            assert!(!nas.eject());
+
+            nas.host().run_as_root(&format!("umount --lazy {USB}"));
+            nas.prints_soon("rc-node serve exec reads -- cat /media/usb/film", "No such file");
+        });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_task_with_a_wider_grant_names_the_absent_disk_although_it_succeeds() {
+        on_each_nas(PLUG, &[MEDIA], |nas| {
+            let grant = format!("--allowed-path {MEDIA}");
+            assert_eq!(nas.run(&format!("rc-node exec {grant} -- ls {USB}/film 2>&1")), format!("{USB}/film"));
+            assert!(nas.eject());
+
+            for line in [
+                &format!("exec {grant} -- ls {USB}"),
+                "show last",
+                "logs last",
+                &format!("exec --allow-filesystem -- ls {USB}"),
+                &format!("map {grant} 'ls {USB}; : {{}}' ::: 1"),
+            ] {
+                let said = nas.host().say(&format!("rc-node {line}"));
+                assert_eq!(said.code, 0, "{line}: {said:?}");
+                assert_absent(&said);
+            }
+            // The second call finds the process of the first.
+            for _ in 0..2 {
+                assert_absent(&nas.call_warm(MEDIA));
+            }
+
+            nas.run(&format!("rc-node schedule add backup @yearly {grant} -- ls {USB}; rc-node schedule run backup"));
+            nas.prints_soon("rc-node logs $(rc-node schedule history backup -o id)", "usb is not mounted");
+            nas.run(&format!("rc-node serve add films {grant} -- sleep 999"));
+            nas.prints_soon("rc-node serve logs films", "usb is not mounted");
+        });
+    }
 }

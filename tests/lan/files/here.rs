@@ -10,46 +10,6 @@ cat $TABLE $1 | gzip | gzip -d | cksum > out/$name; echo $name >> log; mv $1 don
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn a_job_in_a_folder_survives_killed_programs_a_pulled_link_and_a_full_disk() {
-    let mut lan = Lan::new(3, Family::Both);
-    lan.hosts[0].limit_home(400);
-    lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
-    lan.hosts[0].hide("gzip");
-    lan.net.shape(0, Link { delay_ms: 10, loss_percent: 2, mbit: Some(8), ..Link::default() });
-    lan.hosts[0].run(
-        "mkdir -p p/in p/out p/done; cd p; echo TABLE=table > .env; head -c 500K /dev/urandom > table; echo 0 > log
-        for n in $(seq 11 26); do head -c 80K /dev/urandom > in/$n; cat table in/$n | cksum; done > ../expected",
-    );
-    lan.hosts[0].write("p/solve", SOLVE);
-    let map = "cd p; exec rc-node map --here --resume -j3 'sh solve' $(seq -f in/%g 11 26)";
-    let until_done = |lan: &Lan, files: usize| {
-        let read = |name| std::fs::read_to_string(lan.hosts[0].path(name)).unwrap_or_default();
-        until("files are done", PATIENCE, || {
-            (read("p/log").lines().count() > files).then_some(()).ok_or_else(|| read("said"))
-        });
-    };
-
-    let mut first = lan.hosts[0].shell(&format!("{map} 2> ../said")).spawn().expect("it starts");
-    until_done(&lan, 2);
-    lan.devices[1].kill();
-    until_done(&lan, 5);
-    lan.net.link_down(0);
-    std::thread::sleep(std::time::Duration::from_secs(3));
-    lan.net.link_up(0);
-    until_done(&lan, 8);
-    first.kill().and_then(|()| first.wait()).expect("a child");
-
-    let laptop = &lan.hosts[0];
-    laptop.say("cat /dev/zero > filler");
-    assert_ne!(laptop.say(map).code, 0);
-    laptop.run(&format!("rm filler; {map}"));
-    assert_eq!(laptop.run("cat p/out/*"), laptop.run("cat expected"));
-    assert_eq!(laptop.run("cd p; for f in done/*; do cat table $f | cksum; done"), laptop.run("cat expected"));
-    assert_eq!(laptop.run("ls p/in; sort p/log"), laptop.run("echo 0; seq 11 26"));
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_program_travels_if_the_chosen_devices_lack_it() {
     let mut lan = Lan::new(2, Family::Both);
     lan.start_cluster(|_| ["--allow", "command,software"].map(String::from).into());
@@ -92,5 +52,49 @@ mod timed {
         lan.hosts[1..].iter().for_each(|host| host.hide("tac"));
         let (_, said) = received(1, "rc-node map 'sleep 0.2; tac {} > /dev/null' x00* x01*");
         assert!(said.contains("cannot find `tac`") && said.contains("this shell, use --with local)"), "{said}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_job_in_a_folder_survives_killed_programs_a_pulled_link_and_a_full_disk() {
+        let mut lan = Lan::new(3, Family::Both);
+        lan.hosts[0].limit_home(400);
+        lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
+        lan.hosts[0].hide("gzip");
+        lan.net.shape(0, Link { delay_ms: 10, loss_percent: 2, mbit: Some(8), ..Link::default() });
+        lan.hosts[0].run(
+            "mkdir -p p/in p/out p/done; cd p; echo TABLE=table > .env; head -c 500K /dev/urandom > table; echo 0 > log
+        for n in $(seq 11 26); do head -c 80K /dev/urandom > in/$n; cat table in/$n | cksum; done > ../expected",
+        );
+        lan.hosts[0].write("p/solve", SOLVE);
+        let map = "cd p; exec rc-node map --here --resume -j3 'sh solve' $(seq -f in/%g 11 26)";
+        let until_done = |lan: &Lan, files: usize| {
+            let read = |name| std::fs::read_to_string(lan.hosts[0].path(name)).unwrap_or_default();
+            until("files are done", PATIENCE, || {
+                (read("p/log").lines().count() > files).then_some(()).ok_or_else(|| read("said"))
+            });
+        };
+
+        let mut first = lan.hosts[0].shell(&format!("{map} 2> ../said")).spawn().expect("it starts");
+        until_done(&lan, 2);
+        lan.devices[1].kill();
+        until_done(&lan, 5);
+        lan.net.link_down(0);
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        lan.net.link_up(0);
+        until_done(&lan, 8);
+        first.kill().and_then(|()| first.wait()).expect("a child");
+
+        let laptop = &lan.hosts[0];
+        laptop.say("cat /dev/zero > filler");
+        assert_ne!(laptop.say(map).code, 0);
+        laptop.run(&format!("rm filler; {map}"));
+        assert_eq!(laptop.run("cat p/out/*"), laptop.run("cat expected"));
+        assert_eq!(laptop.run("cd p; for f in done/*; do cat table $f | cksum; done"), laptop.run("cat expected"));
+        assert_eq!(laptop.run("ls p/in; sort p/log"), laptop.run("echo 0; seq 11 26"));
     }
 }

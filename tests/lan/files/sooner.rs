@@ -34,21 +34,6 @@ fn a_batch_that_has_started_early_outlives_its_device_once_its_id_is_printed() {
     assert_eq!(other.run("cat *.out | sha1sum"), sums);
 }
 
-#[test]
-#[ignore = "needs root, the tools of a LAN and curl"]
-fn a_command_that_has_used_a_service_is_not_repeated_to_save_a_transfer() {
-    let mut lan = Lan::cluster(2, &["--allow", "command,serve", "--max-concurrent-tasks", "2"]);
-    lan.net.shape(1, Link { mbit: Some(4), ..Link::default() });
-    let (host, name) = (&lan.hosts[0], crate::testbed::lan::NAMES[0]);
-    host.run(&format!(
-        "rc-node serve add db --only-device {name} --port 8000 -- python3 -m http.server -b 127.0.0.1 '{{port}}'"
-    ));
-
-    let line = "curl -s http://db:8000/file{} >/dev/null; sleep 1; head -c 2000000 /dev/urandom > {}.out";
-    host.run(&format!("rc-node map --connect db '{line}' ::: $(seq 5)"));
-    assert_eq!(host.run("sleep 1; rc-node serve logs db 2>&1 | grep -c 'GET /file'"), "5");
-}
-
 mod timed {
     use super::*;
 
@@ -79,5 +64,24 @@ mod timed {
         timeout 60 sh -c 'until rc-node ps --status running | grep -q attic; do sleep 0.2; done' && kill $! && ! grep batch said &&
         timeout 60 rc-node batch show last --wait -o json | grep '\"cancelled\": 8'"
     ));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN and curl"]
+    fn a_command_that_has_used_a_service_is_not_repeated_to_save_a_transfer() {
+        let mut lan = Lan::cluster(2, &["--allow", "command,serve", "--max-concurrent-tasks", "2"]);
+        lan.net.shape(1, Link { mbit: Some(4), ..Link::default() });
+        let (host, name) = (&lan.hosts[0], crate::testbed::lan::NAMES[0]);
+        host.run(&format!(
+            "rc-node serve add db --only-device {name} --port 8000 -- python3 -m http.server -b 127.0.0.1 '{{port}}'"
+        ));
+
+        let line = "curl -s http://db:8000/file{} >/dev/null; sleep 1; head -c 2000000 /dev/urandom > {}.out";
+        host.run(&format!("rc-node map --connect db '{line}' ::: $(seq 5)"));
+        assert_eq!(host.run("sleep 1; rc-node serve logs db 2>&1 | grep -c 'GET /file'"), "5");
     }
 }

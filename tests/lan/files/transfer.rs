@@ -108,23 +108,6 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
     lan.hosts[BARN].run(&format!("rc-node blob get {blob} -f copy"));
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
-    let mut lan = Lan::new(3, Family::Both);
-    start(&mut lan, 2);
-    slow(&mut lan, 1);
-
-    // The small files would fit into their tasks, and the large ones into the buffer of a socket.
-    for (count, bytes) in [(120, 20_000), (30, 400_000)] {
-        let attic = &lan.hosts[ATTIC];
-        attic.run(&format!("rm -f *.in; for n in $(seq {count}); do head -c {bytes} /dev/urandom > $n.in; done"));
-        let said = attic.say("rc-node map 'sleep 0.1; wc -c < {}' *.in");
-        assert!(said.code == 0 && !said.err.contains("does not answer"), "{said:?}");
-        assert_eq!(said.out.lines().count(), count);
-    }
-}
-
 mod slow {
     use super::*;
 
@@ -165,6 +148,23 @@ mod slow {
         let result = lan.devices[BARN].result(&id, PATIENCE);
         let message = result["error"]["message"].as_str().unwrap_or_default();
         assert!(result["status"] == "failed" && message.contains("no member of the cluster has blob"), "{result:#}");
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_map_does_not_crowd_the_heartbeats_off_a_slow_link() {
+        let mut lan = Lan::new(3, Family::Both);
+        start(&mut lan, 2);
+        slow(&mut lan, 1);
+
+        // The small files would fit into their tasks, and the large ones into the buffer of a socket.
+        for (count, bytes) in [(120, 20_000), (30, 400_000)] {
+            let attic = &lan.hosts[ATTIC];
+            attic.run(&format!("rm -f *.in; for n in $(seq {count}); do head -c {bytes} /dev/urandom > $n.in; done"));
+            let said = attic.say("rc-node map 'sleep 0.1; wc -c < {}' *.in");
+            assert!(said.code == 0 && !said.err.contains("does not answer"), "{said:?}");
+            assert_eq!(said.out.lines().count(), count);
+        }
     }
 }
 

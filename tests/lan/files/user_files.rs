@@ -57,46 +57,6 @@ fn a_full_disk_leaves_the_old_files_and_resume_does_the_rest() {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
-    let mut lan = Lan::new(3, Family::Both);
-    lan.hosts[0].limit_home(400);
-    lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
-    lan.hosts[0].hide("gzip");
-    lan.net.shape(0, Link { delay_ms: 10, loss_percent: 2, mbit: Some(8), ..Link::default() });
-    lan.hosts[0]
-        .run("mkdir in out; for n in $(seq 16); do head -c 150000 /dev/urandom > in/$n; done; cksum in/* > expected");
-    let map = "rc-node map --resume -j3 --delete 'gzip {}; gzip -d < {}.gz > out/{/}; echo {} >> log' $(cut -d' ' -f3 expected)";
-    let start =
-        |lan: &Lan| lan.hosts[0].shell(&format!("echo $$ > pid; exec {map} 2>> said")).spawn().expect("it starts");
-    let until_done = |lan: &Lan, files: usize| {
-        let read = |name| std::fs::read_to_string(lan.hosts[0].path(name)).unwrap_or_default();
-        until("files are done", PATIENCE, || {
-            (read("log").lines().count() >= files).then_some(()).ok_or_else(|| read("said"))
-        });
-    };
-
-    let mut first = start(&lan);
-    until_done(&lan, 2);
-    lan.devices[1].kill();
-    until_done(&lan, 5);
-    lan.net.link_down(0);
-    std::thread::sleep(std::time::Duration::from_secs(3));
-    lan.net.link_up(0);
-    until_done(&lan, 8);
-    // It may have ended.
-    lan.hosts[0].say("kill -9 $(cat pid)");
-    first.wait().expect("a child");
-
-    let laptop = &lan.hosts[0];
-    laptop.say("cat /dev/zero > filler");
-    laptop.say(map);
-    laptop.run(&format!("rm filler; {map}"));
-    assert_eq!(laptop.run("cksum out/* | sed s/out/in/"), laptop.run("cat expected"));
-    assert_eq!(laptop.run("echo $(sort -u log | wc -l) $(wc -l < log) $(ls -A in | grep -cv gz)"), "16 16 0");
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_job_stops_at_a_full_or_missing_disk() {
     let flags = ["--allow", "command,read_files,write_files", "--allowed-path", "/home/user"];
     let lan = Lan::cluster(1, &flags);
@@ -194,5 +154,46 @@ mod slow {
         // A program that no device has, or that is only named, keeps no device out.
         let line = "sleep 1; nowhere 2>/dev/null; true || tac </dev/null; echo $RC_DEVICE; : {}";
         assert!(laptop.run(&format!("rc-node map '{line}' ::: $(seq 9)")).contains(NAMES[2]));
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
+        let mut lan = Lan::new(3, Family::Both);
+        lan.hosts[0].limit_home(400);
+        lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
+        lan.hosts[0].hide("gzip");
+        lan.net.shape(0, Link { delay_ms: 10, loss_percent: 2, mbit: Some(8), ..Link::default() });
+        lan.hosts[0].run(
+            "mkdir in out; for n in $(seq 16); do head -c 150000 /dev/urandom > in/$n; done; cksum in/* > expected",
+        );
+        let map = "rc-node map --resume -j3 --delete 'gzip {}; gzip -d < {}.gz > out/{/}; echo {} >> log' $(cut -d' ' -f3 expected)";
+        let start =
+            |lan: &Lan| lan.hosts[0].shell(&format!("echo $$ > pid; exec {map} 2>> said")).spawn().expect("it starts");
+        let until_done = |lan: &Lan, files: usize| {
+            let read = |name| std::fs::read_to_string(lan.hosts[0].path(name)).unwrap_or_default();
+            until("files are done", PATIENCE, || {
+                (read("log").lines().count() >= files).then_some(()).ok_or_else(|| read("said"))
+            });
+        };
+
+        let mut first = start(&lan);
+        until_done(&lan, 2);
+        lan.devices[1].kill();
+        until_done(&lan, 5);
+        lan.net.link_down(0);
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        lan.net.link_up(0);
+        until_done(&lan, 8);
+        // It may have ended.
+        lan.hosts[0].say("kill -9 $(cat pid)");
+        first.wait().expect("a child");
+
+        let laptop = &lan.hosts[0];
+        laptop.say("cat /dev/zero > filler");
+        laptop.say(map);
+        laptop.run(&format!("rm filler; {map}"));
+        assert_eq!(laptop.run("cksum out/* | sed s/out/in/"), laptop.run("cat expected"));
+        assert_eq!(laptop.run("echo $(sort -u log | wc -l) $(wc -l < log) $(ls -A in | grep -cv gz)"), "16 16 0");
     }
 }

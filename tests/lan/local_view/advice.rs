@@ -37,36 +37,6 @@ fn says(host: &Host, line: &str, code: i32, words: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, and make"]
-fn a_mixed_household_learns_who_is_left_out_and_what_would_help() {
-    rc_rig::needs!(Program("make"));
-    let lan = household();
-    let attic = &lan.hosts[0];
-    let cause = "it has no usable /dev/fuse";
-
-    says(attic, "rc-node plan --with local -- tool", 0, &[cause, "chmod 666 /dev/fuse", "command is not allowed"]);
-    says(attic, "rc-node plan --with local --only-devices cellar -o json -- tool", 7, &["unfit_for_local"]);
-    says(attic, "rc-node exec --with local --only-devices cellar -- tool", 125, &[cause]);
-    says(attic, "rc-node doctor; rc-node peers -o json", 0, &["--with local leaves out cellar: it has no usable"]);
-
-    let left_out = format!("--with local leaves out cellar ({cause}");
-    let advice = "to let cellar help, replace --with local by --with apt:make --with local:tool\n";
-    says(attic, "rc-node exec --with local -- sh -c 'tool; make --version'", 0, &[&left_out, advice]);
-    says(attic, "rc-node show last -o wide", 0, &[r#""with":["local"]"#]);
-    let said = says(attic, "rc-node map --with local 'tool; make --version {}' 1 1", 0, &[&left_out, advice]);
-    assert_eq!(said.matches("cellar").count(), 2, "{said}");
-    for flag in ["--only-devices barn,cellar", "--exclude-devices cellar"] {
-        assert_eq!(says(attic, &format!("rc-node exec --with local {flag} -- tool"), 0, &[]), "tool\n");
-    }
-
-    // Stored work gets the flags of that job, if it has the same programs.
-    says(attic, "rc-node exec --with local -- sh -c 'tool; make --version'", 0, &[advice]);
-    let flags = "write --with apt:make --with local:tool";
-    says(attic, "rc-node schedule add a @daily --with local -- make", 2, &["a schedule cannot", flags]);
-    says(attic, "rc-node serve add a --with local -- tac", 2, &["a service cannot", "write --with local:tac"]);
-}
-
-#[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn refusals_and_previews_store_nothing() {
     let mut lan = Lan::with_fuse(2);
@@ -151,110 +121,6 @@ fn answered(host: &Host, line: &str, answers: &[(&str, &str)]) -> String {
 }
 
 #[test]
-#[ignore = "needs root, the tools of a LAN, and script"]
-fn the_question_has_three_answers() {
-    rc_rig::needs!(Program("script"));
-    let lan = household();
-    let attic = &lan.hosts[0];
-    let line = "exec rc-node exec --with local --only-devices barn -- cat /home/user/db/a";
-    let question = "Let it read ~/db (4";
-
-    let screen = answered(attic, line, &[(question, "\n")]);
-    assert!(!screen.contains("Ada") && screen.contains("add --data ~/db"), "{screen}");
-    let screen = answered(attic, line, &[(question, "y\n")]);
-    assert!(
-        screen.contains("Ada") && screen.contains("[N]o\ny\n"),
-        "a progress report has replaced the answer: {screen:?}"
-    );
-
-    // The answer to Ctrl-C is none to this question.
-    let screen = answered(attic, line, &[(question, "\x03"), ("Ctrl-C again", "y\n"), (question, "n\n")]);
-    assert!(!screen.contains("Ada"), "{screen}");
-
-    let node = || lan.devices[0].get("/v1/cluster").unwrap()["incarnation"].clone();
-    let before = node();
-    let screen = answered(attic, line, &[(question, "a\n")]);
-    assert!(screen.contains("Ada") && screen.contains("added ~/db to the setting local_dirs"), "{screen}");
-    assert_eq!(typed(attic, line), (0, "Ada\n".to_owned()));
-    says(attic, "rc-node config unset local_dirs", 0, &["applies to the next job"]);
-    says(attic, line, 1, &["add --data ~/db"]);
-    says(attic, "rc-node config set local_dirs ~/db", 0, &["applies to the next job"]);
-    says(attic, line, 0, &["Ada"]);
-    assert_eq!(node(), before);
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn every_device_shows_what_a_command_waits_for() {
-    let mut lan = household();
-    let command = "sh -c 'tool; sleep 4; tac /dev/null'";
-    let line = format!("rc-node batch submit --array 1-1 --with local --only-devices barn -o id -- {command}");
-    let job = lan.hosts[0].run(&format!("{SHELL} {line}"));
-    let id = lan.hosts[0].run("rc-node ps -o id");
-    until("it runs", PATIENCE, || {
-        let said = lan.hosts[0].say(&format!("rc-node logs {id}")).out;
-        if said.contains("tool") { Ok(()) } else { Err(said) }
-    });
-    lan.devices[0].kill();
-
-    let words = "waits for attic, which is offline, to send /usr/bin/";
-    for verb in ["ps".to_owned(), format!("show {id}"), format!("explain {id}")] {
-        until(&verb, PATIENCE, || {
-            let said = lan.hosts[2].say(&format!("rc-node {verb}")).out;
-            if said.matches(words).count() == 1 { Ok(()) } else { Err(said) }
-        });
-    }
-
-    // `attach` follows a command as `exec` does, and `wait` a job as `map` does.
-    for line in [format!("timeout 3 rc-node attach {id}"), format!("rc-node wait {job} --timeout 8s")] {
-        let said = lan.hosts[2].say(&line).err;
-        assert_eq!(said.matches(&format!("rc-node: the command {words}")).count(), 1, "{line}: {said}");
-    }
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN, make and Python"]
-fn a_failure_for_missing_software_gets_one_hint() {
-    rc_rig::needs!(Python, Program("make"));
-    let lan = household();
-    let attic = &lan.hosts[0];
-    attic.write("work/Makefile", "all:\n\t@tool\n");
-    let library = "sh -c 'echo a: error while loading shared libraries: liba.so >&2; exit 127'";
-
-    for (line, code) in [
-        ("exec -- tool", 127),
-        ("exec -- sh -c tool", 127),
-        ("exec --in Makefile -- make", 2),
-        ("exec -- python3 -c 'import absent'", 1),
-        (&format!("exec -- {library}"), 127),
-        ("map 'tool {}' 1", 1),
-        ("submit command --wait -- tool", 127),
-    ] {
-        let said = says(attic, &format!("rc-node {line}"), code, &["use --with local)"]);
-        assert_eq!(said.matches("--with").count(), 1, "{line}: {said}");
-    }
-
-    // A batch is also warned before it starts.
-    let line = "rc-node batch submit --array 2-2 --wait -- tool";
-    assert!(!says(attic, line, 1, &["`tool`; add --with local\n", "use --with local)"]).contains("local:"));
-
-    // It would not help here.
-    for line in ["exec -- absent", "exec --only-devices cellar -- tool"] {
-        let said = says(attic, &format!("rc-node {line}"), 127, &["name its package"]);
-        assert!(!said.contains("use --with local"), "{said}");
-    }
-    for (line, code, words) in [
-        ("absent", 127, "lacks it, too"),
-        ("python3 -c 'import absent'", 1, "lacks it, too"),
-        // The user's own shell says the same.
-        ("sh -c absent", 127, "absent: not found"),
-    ] {
-        let said = says(attic, &format!("rc-node exec --with local --only-devices barn -- {line}"), code, &[words]);
-        assert!(!said.contains("--with"), "{said}");
-    }
-}
-
-#[test]
 #[ignore = "needs root, the tools of a LAN, and Python"]
 fn python_programs_offer_their_own_interpreter() {
     rc_rig::needs!(Python);
@@ -269,4 +135,142 @@ fn python_programs_offer_their_own_interpreter() {
     attic.write("work/job.py", include_str!("advice.py"));
     let said = says(attic, "PLANTED=word timeout 120 ~/env/bin/python job.py", 0, &["numpy cannot be added"]);
     assert!(!said.contains("cellar"), "{said}");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, and make"]
+    fn a_mixed_household_learns_who_is_left_out_and_what_would_help() {
+        rc_rig::needs!(Program("make"));
+        let lan = household();
+        let attic = &lan.hosts[0];
+        let cause = "it has no usable /dev/fuse";
+
+        says(attic, "rc-node plan --with local -- tool", 0, &[cause, "chmod 666 /dev/fuse", "command is not allowed"]);
+        says(attic, "rc-node plan --with local --only-devices cellar -o json -- tool", 7, &["unfit_for_local"]);
+        says(attic, "rc-node exec --with local --only-devices cellar -- tool", 125, &[cause]);
+        says(attic, "rc-node doctor; rc-node peers -o json", 0, &["--with local leaves out cellar: it has no usable"]);
+
+        let left_out = format!("--with local leaves out cellar ({cause}");
+        let advice = "to let cellar help, replace --with local by --with apt:make --with local:tool\n";
+        says(attic, "rc-node exec --with local -- sh -c 'tool; make --version'", 0, &[&left_out, advice]);
+        says(attic, "rc-node show last -o wide", 0, &[r#""with":["local"]"#]);
+        let said = says(attic, "rc-node map --with local 'tool; make --version {}' 1 1", 0, &[&left_out, advice]);
+        assert_eq!(said.matches("cellar").count(), 2, "{said}");
+        for flag in ["--only-devices barn,cellar", "--exclude-devices cellar"] {
+            assert_eq!(says(attic, &format!("rc-node exec --with local {flag} -- tool"), 0, &[]), "tool\n");
+        }
+
+        // Stored work gets the flags of that job, if it has the same programs.
+        says(attic, "rc-node exec --with local -- sh -c 'tool; make --version'", 0, &[advice]);
+        let flags = "write --with apt:make --with local:tool";
+        says(attic, "rc-node schedule add a @daily --with local -- make", 2, &["a schedule cannot", flags]);
+        says(attic, "rc-node serve add a --with local -- tac", 2, &["a service cannot", "write --with local:tac"]);
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn every_device_shows_what_a_command_waits_for() {
+        let mut lan = household();
+        let command = "sh -c 'tool; sleep 4; tac /dev/null'";
+        let line = format!("rc-node batch submit --array 1-1 --with local --only-devices barn -o id -- {command}");
+        let job = lan.hosts[0].run(&format!("{SHELL} {line}"));
+        let id = lan.hosts[0].run("rc-node ps -o id");
+        until("it runs", PATIENCE, || {
+            let said = lan.hosts[0].say(&format!("rc-node logs {id}")).out;
+            if said.contains("tool") { Ok(()) } else { Err(said) }
+        });
+        lan.devices[0].kill();
+
+        let words = "waits for attic, which is offline, to send /usr/bin/";
+        for verb in ["ps".to_owned(), format!("show {id}"), format!("explain {id}")] {
+            until(&verb, PATIENCE, || {
+                let said = lan.hosts[2].say(&format!("rc-node {verb}")).out;
+                if said.matches(words).count() == 1 { Ok(()) } else { Err(said) }
+            });
+        }
+
+        // `attach` follows a command as `exec` does, and `wait` a job as `map` does.
+        for line in [format!("timeout 3 rc-node attach {id}"), format!("rc-node wait {job} --timeout 8s")] {
+            let said = lan.hosts[2].say(&line).err;
+            assert_eq!(said.matches(&format!("rc-node: the command {words}")).count(), 1, "{line}: {said}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, and script"]
+    fn the_question_has_three_answers() {
+        rc_rig::needs!(Program("script"));
+        let lan = household();
+        let attic = &lan.hosts[0];
+        let line = "exec rc-node exec --with local --only-devices barn -- cat /home/user/db/a";
+        let question = "Let it read ~/db (4";
+
+        let screen = answered(attic, line, &[(question, "\n")]);
+        assert!(!screen.contains("Ada") && screen.contains("add --data ~/db"), "{screen}");
+        let screen = answered(attic, line, &[(question, "y\n")]);
+        assert!(
+            screen.contains("Ada") && screen.contains("[N]o\ny\n"),
+            "a progress report has replaced the answer: {screen:?}"
+        );
+
+        // The answer to Ctrl-C is none to this question.
+        let screen = answered(attic, line, &[(question, "\x03"), ("Ctrl-C again", "y\n"), (question, "n\n")]);
+        assert!(!screen.contains("Ada"), "{screen}");
+
+        let node = || lan.devices[0].get("/v1/cluster").unwrap()["incarnation"].clone();
+        let before = node();
+        let screen = answered(attic, line, &[(question, "a\n")]);
+        assert!(screen.contains("Ada") && screen.contains("added ~/db to the setting local_dirs"), "{screen}");
+        assert_eq!(typed(attic, line), (0, "Ada\n".to_owned()));
+        says(attic, "rc-node config unset local_dirs", 0, &["applies to the next job"]);
+        says(attic, line, 1, &["add --data ~/db"]);
+        says(attic, "rc-node config set local_dirs ~/db", 0, &["applies to the next job"]);
+        says(attic, line, 0, &["Ada"]);
+        assert_eq!(node(), before);
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, make and Python"]
+    fn a_failure_for_missing_software_gets_one_hint() {
+        rc_rig::needs!(Python, Program("make"));
+        let lan = household();
+        let attic = &lan.hosts[0];
+        attic.write("work/Makefile", "all:\n\t@tool\n");
+        let library = "sh -c 'echo a: error while loading shared libraries: liba.so >&2; exit 127'";
+
+        for (line, code) in [
+            ("exec -- tool", 127),
+            ("exec -- sh -c tool", 127),
+            ("exec --in Makefile -- make", 2),
+            ("exec -- python3 -c 'import absent'", 1),
+            (&format!("exec -- {library}"), 127),
+            ("map 'tool {}' 1", 1),
+            ("submit command --wait -- tool", 127),
+        ] {
+            let said = says(attic, &format!("rc-node {line}"), code, &["use --with local)"]);
+            assert_eq!(said.matches("--with").count(), 1, "{line}: {said}");
+        }
+
+        // A batch is also warned before it starts.
+        let line = "rc-node batch submit --array 2-2 --wait -- tool";
+        assert!(!says(attic, line, 1, &["`tool`; add --with local\n", "use --with local)"]).contains("local:"));
+
+        // It would not help here.
+        for line in ["exec -- absent", "exec --only-devices cellar -- tool"] {
+            let said = says(attic, &format!("rc-node {line}"), 127, &["name its package"]);
+            assert!(!said.contains("use --with local"), "{said}");
+        }
+        for (line, code, words) in [
+            ("absent", 127, "lacks it, too"),
+            ("python3 -c 'import absent'", 1, "lacks it, too"),
+            // The user's own shell says the same.
+            ("sh -c absent", 127, "absent: not found"),
+        ] {
+            let said = says(attic, &format!("rc-node exec --with local --only-devices barn -- {line}"), code, &[words]);
+            assert!(!said.contains("--with"), "{said}");
+        }
+    }
 }

@@ -78,46 +78,6 @@ fn a_command_goes_on_without_its_origin_and_then_without_its_worker() {
 
 #[test]
 #[ignore = "needs root, the tools of a LAN, and jq"]
-fn a_command_waits_visibly_for_its_origin_and_no_timeout_counts_that() {
-    let mut lan = household(2);
-    let limited = start(&lan, &format!("{ON_WORKER} --timeout 12s"), &format!("{PAUSED}; jq -n 1+1"));
-    lan.devices[LAPTOP].kill();
-    let_go_on(&lan, WORKER);
-    until_waiting(&lan.hosts[WORKER], &limited);
-
-    // The time has to pass.
-    std::thread::sleep(std::time::Duration::from_secs(13));
-    lan.start(&[LAPTOP]);
-    let ended = result(&lan, WORKER, &limited);
-    assert_eq!((&ended["result"]["stdout"], &ended["attempt"]), (&"hello begun\n2\n".into(), &1.into()), "{ended}");
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN, and jq"]
-fn a_timer_of_the_command_does_not_count_the_wait_either() {
-    let mut lan = household(2);
-    let script = format!("timeout 9 true; {PAUSED}; timeout 5 sh -c \"jq -n 1+1; sleep 3\" || echo unsolved");
-    let id = start(&lan, ON_WORKER, &script);
-    lan.devices[LAPTOP].kill();
-    let_go_on(&lan, WORKER);
-    until_waiting(&lan.hosts[WORKER], &id);
-
-    std::thread::sleep(std::time::Duration::from_secs(6));
-    lan.start(&[LAPTOP]);
-
-    // The command runs again from its start.
-    until("the task has ended", PATIENCE, || {
-        for sleeper in processes(&lan, WORKER, "sleep 7777") {
-            lan.hosts[WORKER].say(&format!("kill {sleeper}"));
-        }
-        let shown = lan.devices[WORKER].show(&id)?;
-        if shown["status"] == "completed" { Ok(()) } else { Err(shown.to_string()) }
-    });
-    assert_eq!(result(&lan, WORKER, &id)["result"]["stdout"], "hello begun\n2\n");
-}
-
-#[test]
-#[ignore = "needs root, the tools of a LAN, and jq"]
 fn no_waiting_process_outlasts_a_cancel_or_its_node() {
     for is_cancelled in [true, false] {
         let mut lan = household(2);
@@ -177,5 +137,49 @@ fn a_full_disk_on_the_origin_is_named_and_a_small_one_on_the_worker_is_enough() 
         let said = laptop.say(&exec);
         assert!(said.code != 0 && said.out.is_empty() && said.err.contains(words), "{said:?}");
         laptop.say(&format!("cat /dev/zero >{views}/filler"));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, and jq"]
+    fn a_timer_of_the_command_does_not_count_the_wait_either() {
+        let mut lan = household(2);
+        let script = format!("timeout 9 true; {PAUSED}; timeout 5 sh -c \"jq -n 1+1; sleep 3\" || echo unsolved");
+        let id = start(&lan, ON_WORKER, &script);
+        lan.devices[LAPTOP].kill();
+        let_go_on(&lan, WORKER);
+        until_waiting(&lan.hosts[WORKER], &id);
+
+        std::thread::sleep(std::time::Duration::from_secs(6));
+        lan.start(&[LAPTOP]);
+
+        // The command runs again from its start.
+        until("the task has ended", PATIENCE, || {
+            for sleeper in processes(&lan, WORKER, "sleep 7777") {
+                lan.hosts[WORKER].say(&format!("kill {sleeper}"));
+            }
+            let shown = lan.devices[WORKER].show(&id)?;
+            if shown["status"] == "completed" { Ok(()) } else { Err(shown.to_string()) }
+        });
+        assert_eq!(result(&lan, WORKER, &id)["result"]["stdout"], "hello begun\n2\n");
+    }
+
+    #[test]
+    #[ignore = "needs root, the tools of a LAN, and jq"]
+    fn a_command_waits_visibly_for_its_origin_and_no_timeout_counts_that() {
+        let mut lan = household(2);
+        let limited = start(&lan, &format!("{ON_WORKER} --timeout 12s"), &format!("{PAUSED}; jq -n 1+1"));
+        lan.devices[LAPTOP].kill();
+        let_go_on(&lan, WORKER);
+        until_waiting(&lan.hosts[WORKER], &limited);
+
+        // The time has to pass.
+        std::thread::sleep(std::time::Duration::from_secs(13));
+        lan.start(&[LAPTOP]);
+        let ended = result(&lan, WORKER, &limited);
+        assert_eq!((&ended["result"]["stdout"], &ended["attempt"]), (&"hello begun\n2\n".into(), &1.into()), "{ended}");
     }
 }

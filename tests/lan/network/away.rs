@@ -73,26 +73,6 @@ fn follow(heading: &str, devices: &mut [HomeDevice]) {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
-    let home = Home::new();
-    let mut places = places(&home, 4001);
-    follow("Through one forwarded port", &mut places.devices);
-    let [nas, pi, laptop] = &mut places.devices;
-    pi.node.join(&nas.node.ticket());
-    pi.start(&["--allow", "command"]);
-    meet(&[pi, laptop]);
-    assert_eq!(laptop.host.run("rc-node exec --only-device pi -- printenv RC_DEVICE"), "pi");
-
-    places.router.run("ip address delete 203.0.113.1/24 dev wan; ip address add 203.0.113.9/24 dev wan");
-    // The router would go on forwarding the connections that it knows.
-    let rule = "type filter hook prerouting priority -300; ip daddr 203.0.113.1 drop;";
-    places.router.run(&format!("nft 'table inet former {{ chain pre {{ {rule} }}; }}'"));
-    laptop.set_names("203.0.113.9 home.example.net");
-    laptop.linked_at("nas", "/203.0.113.9/");
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_ticket_leads_through_wireguard_although_its_host_has_many_container_bridges() {
     rc_rig::needs!(Program("wg-quick"), Program("wireguard-go"));
 
@@ -104,4 +84,28 @@ fn a_ticket_leads_through_wireguard_although_its_host_has_many_container_bridges
     }
     follow("Over WireGuard", &mut places.devices);
     places.devices[2].linked_at("nas", "/10.8.0.1/");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
+        let home = Home::new();
+        let mut places = places(&home, 4001);
+        follow("Through one forwarded port", &mut places.devices);
+        let [nas, pi, laptop] = &mut places.devices;
+        pi.node.join(&nas.node.ticket());
+        pi.start(&["--allow", "command"]);
+        meet(&[pi, laptop]);
+        assert_eq!(laptop.host.run("rc-node exec --only-device pi -- printenv RC_DEVICE"), "pi");
+
+        places.router.run("ip address delete 203.0.113.1/24 dev wan; ip address add 203.0.113.9/24 dev wan");
+        // The router would go on forwarding the connections that it knows.
+        let rule = "type filter hook prerouting priority -300; ip daddr 203.0.113.1 drop;";
+        places.router.run(&format!("nft 'table inet former {{ chain pre {{ {rule} }}; }}'"));
+        laptop.set_names("203.0.113.9 home.example.net");
+        laptop.linked_at("nas", "/203.0.113.9/");
+    }
 }

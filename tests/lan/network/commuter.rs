@@ -55,81 +55,6 @@ fn wait_until_stored(lan: &Lan, host: usize, text: &str) {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn healthy_replicas_stay_where_they_are() {
-    let lan = Lan::cluster(3, &FLAGS);
-    lan.hosts[LAPTOP].run("rc-node policy pause");
-    for name in ["a", "b", "c"] {
-        lan.hosts[NAS].run(&format!("rc-node serve add {name} -- sleep 1d"));
-    }
-    lan.hosts[LAPTOP].run("rc-node policy resume");
-    let places = |host| {
-        let replicas = rows(&lan, host, &["serve", "ls"]).into_iter().map(|service| service["tasks"].clone());
-        Vec::from_iter(replicas.map(|all| (all[0]["device"].clone(), all[0]["state"].clone())))
-    };
-    let before = places(NAS);
-
-    leave(&lan);
-    wait_for(&lan, LAPTOP, "test $(rc-node serve ls | grep -c attic) = 3");
-    come_back(&lan);
-
-    for host in [LAPTOP, NAS] {
-        until("the laptop yields", PATIENCE, || {
-            (places(host) == before).then_some(()).ok_or(format!("{:?}", places(host)))
-        });
-    }
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_change_on_the_laptop_changes_only_what_it_names() {
-    let lan = Lan::cluster(3, &FLAGS);
-    let store = |word: &str| {
-        lan.hosts[NAS].run(&format!(
-            "echo value-{word} | rc-node secret set T --force --for attic,barn && rc-node serve add s -- sh -c 'sleep 1d # {word}' \
-             && rc-node schedule add s @daily -- echo {word}"
-        ))
-    };
-    lan.hosts[NAS].run("rc-node serve add gone -- sleep 1d && rc-node schedule add gone @daily -- true");
-    store("first");
-
-    leave(&lan);
-    store("second");
-    lan.hosts[NAS].run("rc-node serve rm gone && rc-node schedule rm gone");
-    lan.hosts[LAPTOP].run(
-        "rc-node secret share T --force --for cellar && rc-node serve restart -d s && rc-node serve scale -d s 2 \
-         && rc-node schedule pause s && rc-node serve restart -d gone && rc-node schedule pause gone",
-    );
-    come_back(&lan);
-
-    wait_for(&lan, NAS, "rc-node secret ls | grep cellar");
-    assert_eq!(
-        lan.hosts[NAS].run("rc-node exec --only-device cellar --secret T -- sh -c 'echo $T | cut -c7-'"),
-        "second"
-    );
-    for host in [LAPTOP, NAS, PI] {
-        let ([service], [schedule]) =
-            (&rows(&lan, host, &["serve", "ls"])[..], &rows(&lan, host, &["schedule", "ls"])[..])
-        else {
-            panic!("a removed entry is back");
-        };
-        assert!(service["command"].to_string().contains("second") && service["replicas"] == 2, "{service}");
-        assert!(schedule["runs"] == "echo second" && schedule["paused"] == true, "{schedule}");
-    }
-    // The devices arrive at one version with both changes.
-    until("one version and one removal", PATIENCE, || {
-        let open = lan.devices[NAS].get("/v1/tasks?open_of=task_schedule")?;
-        (open.as_array().map(Vec::len) == Some(2)).then_some(()).ok_or(open.to_string())
-    });
-    until("two replicas of the second command, and no other", PATIENCE, || {
-        let view = lan.devices[NAS].get("/v1/services/s")?;
-        let is_new = |replica: &Value| replica["state"] == "ready" && replica["revision"] == view["revision"];
-        let is_done = view["tasks"].as_array().is_some_and(|all| all.len() == 2 && all.iter().all(is_new));
-        is_done.then_some(()).ok_or(view.to_string())
-    });
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn the_last_of_six_devices_knows_every_schedule() {
     let mut lan = Lan::cluster(6, &FLAGS);
     for number in 0..12 {
@@ -288,6 +213,81 @@ mod slow {
             [LAPTOP, PI].into_iter().flat_map(|host| ["serve", "schedule", "template"].map(|kind| (host, kind)))
         {
             assert_eq!(rows(&lan, host, &[kind, "ls"]), [] as [Value; 0], "{kind}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_change_on_the_laptop_changes_only_what_it_names() {
+        let lan = Lan::cluster(3, &FLAGS);
+        let store = |word: &str| {
+            lan.hosts[NAS].run(&format!(
+            "echo value-{word} | rc-node secret set T --force --for attic,barn && rc-node serve add s -- sh -c 'sleep 1d # {word}' \
+             && rc-node schedule add s @daily -- echo {word}"
+        ))
+        };
+        lan.hosts[NAS].run("rc-node serve add gone -- sleep 1d && rc-node schedule add gone @daily -- true");
+        store("first");
+
+        leave(&lan);
+        store("second");
+        lan.hosts[NAS].run("rc-node serve rm gone && rc-node schedule rm gone");
+        lan.hosts[LAPTOP].run(
+            "rc-node secret share T --force --for cellar && rc-node serve restart -d s && rc-node serve scale -d s 2 \
+         && rc-node schedule pause s && rc-node serve restart -d gone && rc-node schedule pause gone",
+        );
+        come_back(&lan);
+
+        wait_for(&lan, NAS, "rc-node secret ls | grep cellar");
+        assert_eq!(
+            lan.hosts[NAS].run("rc-node exec --only-device cellar --secret T -- sh -c 'echo $T | cut -c7-'"),
+            "second"
+        );
+        for host in [LAPTOP, NAS, PI] {
+            let ([service], [schedule]) =
+                (&rows(&lan, host, &["serve", "ls"])[..], &rows(&lan, host, &["schedule", "ls"])[..])
+            else {
+                panic!("a removed entry is back");
+            };
+            assert!(service["command"].to_string().contains("second") && service["replicas"] == 2, "{service}");
+            assert!(schedule["runs"] == "echo second" && schedule["paused"] == true, "{schedule}");
+        }
+        // The devices arrive at one version with both changes.
+        until("one version and one removal", PATIENCE, || {
+            let open = lan.devices[NAS].get("/v1/tasks?open_of=task_schedule")?;
+            (open.as_array().map(Vec::len) == Some(2)).then_some(()).ok_or(open.to_string())
+        });
+        until("two replicas of the second command, and no other", PATIENCE, || {
+            let view = lan.devices[NAS].get("/v1/services/s")?;
+            let is_new = |replica: &Value| replica["state"] == "ready" && replica["revision"] == view["revision"];
+            let is_done = view["tasks"].as_array().is_some_and(|all| all.len() == 2 && all.iter().all(is_new));
+            is_done.then_some(()).ok_or(view.to_string())
+        });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn healthy_replicas_stay_where_they_are() {
+        let lan = Lan::cluster(3, &FLAGS);
+        lan.hosts[LAPTOP].run("rc-node policy pause");
+        for name in ["a", "b", "c"] {
+            lan.hosts[NAS].run(&format!("rc-node serve add {name} -- sleep 1d"));
+        }
+        lan.hosts[LAPTOP].run("rc-node policy resume");
+        let places = |host| {
+            let replicas = rows(&lan, host, &["serve", "ls"]).into_iter().map(|service| service["tasks"].clone());
+            Vec::from_iter(replicas.map(|all| (all[0]["device"].clone(), all[0]["state"].clone())))
+        };
+        let before = places(NAS);
+
+        leave(&lan);
+        wait_for(&lan, LAPTOP, "test $(rc-node serve ls | grep -c attic) = 3");
+        come_back(&lan);
+
+        for host in [LAPTOP, NAS] {
+            until("the laptop yields", PATIENCE, || {
+                (places(host) == before).then_some(()).ok_or(format!("{:?}", places(host)))
+            });
         }
     }
 }

@@ -305,12 +305,6 @@ fn for_each<T: Sync>(cases: &[T], name: fn(&T) -> &str, check: fn(&T, &mut HomeN
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn doctor_names_the_cause_of_each_broken_network() {
-    check_doctor(DOCTOR);
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn doctor_names_closed_firewalls_and_the_route_of_a_vpn() {
     check_doctor(OBSTACLES);
 }
@@ -420,4 +414,14 @@ fn join_calls_words_wrong_only_if_the_inviter_has_said_so() {
             assert!(said.code == 1 && text.contains(part) && text.contains("wrong") != are_right, "{said:?}");
         },
     );
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn doctor_names_the_cause_of_each_broken_network() {
+        check_doctor(DOCTOR);
+    }
 }

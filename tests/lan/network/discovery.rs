@@ -62,42 +62,6 @@ fn one_address_is_enough_where_there_is_no_mdns() {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn two_clusters_and_a_stranger_share_a_lan_and_never_mix() {
-    let mut lan = Lan::new(5, Family::Both);
-    lan.join(&[0, 1]);
-    lan.join(&[2, 3]);
-    lan.start(&[0, 1, 2, 3]);
-    // The last device has no ticket, but an address of the first cluster.
-    let address = dialable(&lan, 0);
-    lan.devices[4].flags = ["--peer", &address].map(String::from).into();
-    lan.start(&[4]);
-    let groups: [&[usize]; 3] = [&[0, 1], &[2, 3], &[4]];
-    for group in groups {
-        lan.see_each_other(group, PATIENCE);
-    }
-    let ids = [0, 2, 4].map(|host| lan.devices[host].submit(&["echo", "--payload", &host.to_string()]));
-    let until = Instant::now() + WATCH;
-    while Instant::now() < until {
-        for host in groups.into_iter().flatten() {
-            let group = groups.iter().find(|group| group.contains(host)).expect("each is in one");
-            let seen = lan.devices[*host].sees();
-            let strangers: Vec<_> = seen.iter().filter(|name| !group.contains(&lan.host_of(name))).collect();
-            assert!(strangers.is_empty(), "{} sees {strangers:?}", NAMES[*host]);
-        }
-    }
-    for (group, id) in groups.iter().zip(&ids) {
-        for (host, device) in lan.devices.iter().enumerate() {
-            if group.contains(&host) {
-                assert_eq!(device.result(id, PATIENCE)["result"], group[0], "{}", device.name);
-            } else {
-                assert_eq!(device.say(&["result", id]).code, 3, "{} knows another cluster's", device.name);
-            }
-        }
-    }
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn devices_without_ipv4_find_each_other_and_work() {
     let mut lan = Lan::new(3, Family::V6);
     lan.join(&[0, 1, 2]);
@@ -129,25 +93,6 @@ fn an_interface_may_go_away_and_come_back_with_another_address() {
     assert_eq!(lan.devices[1].result(&id, PATIENCE)["result"], 2);
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn the_ninth_device_leaves_mdns_to_the_others_until_it_invites() {
-    let mut lan = Lan::new(10, Family::Both);
-    let nine: Vec<_> = (0..9).collect();
-    lan.join(&nine);
-    nine.iter().for_each(|host| lan.start(&[*host]));
-    let rests = |host: &&usize| lan.devices[**host].get("/v1/checkup").is_ok_and(|seen| seen["multicast"] == false);
-    let (resting, _) =
-        until("one device rests", PATIENCE, || match nine.iter().filter(rests).collect::<Vec<_>>()[..] {
-            [one] => Ok(*one),
-            ref others => Err(format!("{others:?} rest")),
-        });
-    let invitation = lan.api(resting).call("POST", "/v1/invitations", "{}", PATIENCE).expect("an answer").json();
-    lan.devices[9].join(invitation["words"].as_str().expect("three words"));
-    lan.start(&[9]);
-    lan.all_see_all();
-}
-
 mod timed {
     use super::*;
 
@@ -161,5 +106,64 @@ mod timed {
         lan.devices[2].kill();
         lan.see_each_other(&[0, 1], PATIENCE);
         in_time(&mut lan, "one more", &[2]);
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn the_ninth_device_leaves_mdns_to_the_others_until_it_invites() {
+        let mut lan = Lan::new(10, Family::Both);
+        let nine: Vec<_> = (0..9).collect();
+        lan.join(&nine);
+        nine.iter().for_each(|host| lan.start(&[*host]));
+        let rests = |host: &&usize| lan.devices[**host].get("/v1/checkup").is_ok_and(|seen| seen["multicast"] == false);
+        let (resting, _) =
+            until("one device rests", PATIENCE, || match nine.iter().filter(rests).collect::<Vec<_>>()[..] {
+                [one] => Ok(*one),
+                ref others => Err(format!("{others:?} rest")),
+            });
+        let invitation = lan.api(resting).call("POST", "/v1/invitations", "{}", PATIENCE).expect("an answer").json();
+        lan.devices[9].join(invitation["words"].as_str().expect("three words"));
+        lan.start(&[9]);
+        lan.all_see_all();
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn two_clusters_and_a_stranger_share_a_lan_and_never_mix() {
+        let mut lan = Lan::new(5, Family::Both);
+        lan.join(&[0, 1]);
+        lan.join(&[2, 3]);
+        lan.start(&[0, 1, 2, 3]);
+        // The last device has no ticket, but an address of the first cluster.
+        let address = dialable(&lan, 0);
+        lan.devices[4].flags = ["--peer", &address].map(String::from).into();
+        lan.start(&[4]);
+        let groups: [&[usize]; 3] = [&[0, 1], &[2, 3], &[4]];
+        for group in groups {
+            lan.see_each_other(group, PATIENCE);
+        }
+        let ids = [0, 2, 4].map(|host| lan.devices[host].submit(&["echo", "--payload", &host.to_string()]));
+        let until = Instant::now() + WATCH;
+        while Instant::now() < until {
+            for host in groups.into_iter().flatten() {
+                let group = groups.iter().find(|group| group.contains(host)).expect("each is in one");
+                let seen = lan.devices[*host].sees();
+                let strangers: Vec<_> = seen.iter().filter(|name| !group.contains(&lan.host_of(name))).collect();
+                assert!(strangers.is_empty(), "{} sees {strangers:?}", NAMES[*host]);
+            }
+        }
+        for (group, id) in groups.iter().zip(&ids) {
+            for (host, device) in lan.devices.iter().enumerate() {
+                if group.contains(&host) {
+                    assert_eq!(device.result(id, PATIENCE)["result"], group[0], "{}", device.name);
+                } else {
+                    assert_eq!(device.say(&["result", id]).code, 3, "{} knows another cluster's", device.name);
+                }
+            }
+        }
     }
 }

@@ -30,39 +30,6 @@ fn runs(epoch: &str) -> bool {
 
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
-fn a_device_that_one_other_cannot_hear_loses_nothing() {
-    let lan = Lan::cluster(3, &[]);
-    // One way only: `attic` receives nothing from `barn`, but `barn` receives from `attic`. `cellar` hears both.
-    lan.net.deafen(0, &[1]);
-    let began = Instant::now();
-    let mut ids = Vec::new();
-    while began.elapsed() < Duration::from_secs(10) {
-        for device in &lan.devices {
-            ids.push(device.submit(&["sleep", "-p", "duration=0.2"]));
-        }
-        std::thread::sleep(Duration::from_millis(500));
-    }
-    // `cellar` reaches every device, so it knows the end of every task.
-    for id in &ids {
-        assert_eq!(lan.devices[2].result(id, PATIENCE)["status"], "completed");
-    }
-    lan.net.heal();
-    lan.all_see_all();
-    for id in &ids {
-        let results: Vec<_> = lan.devices.iter().map(|device| device.result(id, PATIENCE)).collect();
-        for result in &results {
-            assert_eq!(
-                (&result["status"], &result["epoch"]),
-                (&"completed".into(), &results[0]["epoch"]),
-                "{result:#}"
-            );
-        }
-    }
-    note(&format!("one way cut for 10 s: {} tasks, all completed", ids.len()));
-}
-
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
 fn a_lan_that_loses_a_tenth_of_its_packets_still_works() {
     let lan = Lan::cluster(3, &[]);
     for host in 0..3 {
@@ -153,5 +120,42 @@ mod timed {
             assert!(leases_in_history(device, &id).len() >= 2);
         }
         assert!(leased <= allowed, "{leased:?}, more than {allowed:?}");
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_device_that_one_other_cannot_hear_loses_nothing() {
+        let lan = Lan::cluster(3, &[]);
+        // One way only: `attic` receives nothing from `barn`, but `barn` receives from `attic`. `cellar` hears both.
+        lan.net.deafen(0, &[1]);
+        let began = Instant::now();
+        let mut ids = Vec::new();
+        while began.elapsed() < Duration::from_secs(10) {
+            for device in &lan.devices {
+                ids.push(device.submit(&["sleep", "-p", "duration=0.2"]));
+            }
+            std::thread::sleep(Duration::from_millis(500));
+        }
+        // `cellar` reaches every device, so it knows the end of every task.
+        for id in &ids {
+            assert_eq!(lan.devices[2].result(id, PATIENCE)["status"], "completed");
+        }
+        lan.net.heal();
+        lan.all_see_all();
+        for id in &ids {
+            let results: Vec<_> = lan.devices.iter().map(|device| device.result(id, PATIENCE)).collect();
+            for result in &results {
+                assert_eq!(
+                    (&result["status"], &result["epoch"]),
+                    (&"completed".into(), &results[0]["epoch"]),
+                    "{result:#}"
+                );
+            }
+        }
+        note(&format!("one way cut for 10 s: {} tasks, all completed", ids.len()));
     }
 }

@@ -77,36 +77,6 @@ fn a_transfer_moves_to_a_new_cable_and_back_when_that_is_pulled() {
     nas.linked_at("laptop", "/10.78.1.2/");
 }
 
-#[test]
-#[ignore = "needs root and the tools of a LAN"]
-fn a_path_that_drops_large_packets_is_named_and_still_carries_a_file() {
-    let home = Home::new();
-    let (near, far, router) = (Segment::open(), Segment::open(), Namespace::router());
-    let ([nas], laptop) = (home.flat(&near, ["nas"]), home.device("laptop"));
-    laptop.net.plug(&far, "eth0", &["10.78.2.1/24"]);
-    router.plug(&near, "near", &["10.78.1.254/24"]);
-    router.plug(&far, "far", &["10.78.2.254/24"]);
-    nas.net.gateway("10.78.1.254");
-    laptop.net.gateway("10.78.2.254");
-    let mut devices = [nas, laptop];
-    cluster(&mut devices, &["--allow", "command"]);
-    let [nas, laptop] = &devices;
-    assert!(nas.node.get("/v1/checkup").expect("an answer")["drops_large_packets"].is_null());
-
-    router.filter("output", "ip protocol icmp drop");
-    router.run("for net in 1 2; do ip route change $(ip route show 10.78.$net.0/24) mtu lock 1300; done");
-    let id = send_file(nas, 1 << 20);
-    assert_eq!(nas.node.result(&id, PATIENCE)["status"], "completed");
-    assert!(devices.iter().any(|device| device.node.log().contains("drops large packets")));
-    for (device, other) in [(nas, "laptop"), (laptop, "nas")] {
-        until("doctor and peers name it", PATIENCE, || {
-            let (said, row) = (device.node.say(&["doctor"]), device.row(other)?);
-            let is_named = said.code == 1 && said.out.contains(&format!("the path to {other} drops large packets"));
-            if is_named && row["drops_large_packets"] == true { Ok(()) } else { Err(format!("{said:?} {row}")) }
-        });
-    }
-}
-
 mod slow {
     use super::*;
 
@@ -140,5 +110,35 @@ mod slow {
             let open = laptop.net.run("ss -Htn state established src 10.78.1.3");
             if open.is_empty() { Ok(()) } else { Err(open) }
         });
+    }
+
+    #[test]
+    #[ignore = "needs root and the tools of a LAN"]
+    fn a_path_that_drops_large_packets_is_named_and_still_carries_a_file() {
+        let home = Home::new();
+        let (near, far, router) = (Segment::open(), Segment::open(), Namespace::router());
+        let ([nas], laptop) = (home.flat(&near, ["nas"]), home.device("laptop"));
+        laptop.net.plug(&far, "eth0", &["10.78.2.1/24"]);
+        router.plug(&near, "near", &["10.78.1.254/24"]);
+        router.plug(&far, "far", &["10.78.2.254/24"]);
+        nas.net.gateway("10.78.1.254");
+        laptop.net.gateway("10.78.2.254");
+        let mut devices = [nas, laptop];
+        cluster(&mut devices, &["--allow", "command"]);
+        let [nas, laptop] = &devices;
+        assert!(nas.node.get("/v1/checkup").expect("an answer")["drops_large_packets"].is_null());
+
+        router.filter("output", "ip protocol icmp drop");
+        router.run("for net in 1 2; do ip route change $(ip route show 10.78.$net.0/24) mtu lock 1300; done");
+        let id = send_file(nas, 1 << 20);
+        assert_eq!(nas.node.result(&id, PATIENCE)["status"], "completed");
+        assert!(devices.iter().any(|device| device.node.log().contains("drops large packets")));
+        for (device, other) in [(nas, "laptop"), (laptop, "nas")] {
+            until("doctor and peers name it", PATIENCE, || {
+                let (said, row) = (device.node.say(&["doctor"]), device.row(other)?);
+                let is_named = said.code == 1 && said.out.contains(&format!("the path to {other} drops large packets"));
+                if is_named && row["drops_large_packets"] == true { Ok(()) } else { Err(format!("{said:?} {row}")) }
+            });
+        }
     }
 }

@@ -7,6 +7,7 @@ use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
 
 #[test]
+#[ignore = "takes long"]
 fn a_guest_runs_commands_with_its_own_files_and_with_granted_ones() {
     let ([share, _dir], [_attic, guest, _lent]) = household_with_share();
     for on in ["attic", "lent"] {
@@ -64,6 +65,7 @@ fn private_output_outlasts_the_files_of_its_task_and_a_guest_is_told_why_it_gets
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_worker_only_device_resumes_from_the_checkpoint_of_a_member() {
     let (_dir, [attic, _guest, lent]) = household();
     must(&lent, &["policy", "pause"]);

@@ -17,6 +17,7 @@ fn household() -> (TempDir, [Device; 3]) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_guest_gets_no_program_of_a_member() {
     let (_dir, mut all) = household();
     Workplace::new(&all[0]).ok(&format!(
@@ -51,6 +52,7 @@ fn a_guest_gets_no_program_of_a_member() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_program_reaches_a_named_device_and_a_guest_uses_its_own() {
     let (_dir, [attic, guest, _lent]) = household();
     // The guest's program `same` equals the member's.

@@ -67,22 +67,6 @@ fn a_job_names_the_flags_if_its_originals_take_much_room_and_if_it_has_to_stop()
 }
 
 #[test]
-#[ignore = "needs root"]
-fn the_node_evicts_originals_only_for_the_users_own_job_which_says_so() {
-    rc_rig::needs!(Root);
-    let script = format!(
-        "{NODE_ON_SMALL_DISK}
-        fill='for n in $(seq $0); do head -c 10000000 /dev/zero; sleep 0.2; done > big; sleep 2; rm big'
-        rc-node schedule add runaway @yearly --max-retries 0 -- sh -c \"$fill\" 40 >&2
-        ! rc-node wait $(rc-node schedule run runaway) >&2; kept
-        head -c 50000000 /dev/urandom > ../../input
-        rc-node blob put ../../input 2>&1 | grep -o 'so 1 original'; kept
-        rc-node exec -- sh -c \"$fill\" 22 2>&1 | grep -o 'so 1 original'; kept"
-    );
-    assert_eq!(with_mounts(&script), "57.2 MiB\nso 1 original\n38.1 MiB\nso 1 original\n19.1 MiB\n");
-}
-
-#[test]
 #[ignore = "needs root and strace"]
 fn a_copy_is_on_the_disk_before_its_original_is_replaced() {
     rc_rig::needs!(Root, Program("strace"));
@@ -157,4 +141,24 @@ fn a_wrong_clock_expires_nothing() {
         }
         assert_eq!(place.ok("rc-node undo --list | wc -l; cd one; rc-node undo; cat a"), "5\nrestored a\nold\n");
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn the_node_evicts_originals_only_for_the_users_own_job_which_says_so() {
+        rc_rig::needs!(Root);
+        let script = format!(
+            "{NODE_ON_SMALL_DISK}
+        fill='for n in $(seq $0); do head -c 10000000 /dev/zero; sleep 0.2; done > big; sleep 2; rm big'
+        rc-node schedule add runaway @yearly --max-retries 0 -- sh -c \"$fill\" 40 >&2
+        ! rc-node wait $(rc-node schedule run runaway) >&2; kept
+        head -c 50000000 /dev/urandom > ../../input
+        rc-node blob put ../../input 2>&1 | grep -o 'so 1 original'; kept
+        rc-node exec -- sh -c \"$fill\" 22 2>&1 | grep -o 'so 1 original'; kept"
+        );
+        assert_eq!(with_mounts(&script), "57.2 MiB\nso 1 original\n38.1 MiB\nso 1 original\n19.1 MiB\n");
+    }
 }

@@ -21,6 +21,7 @@ const PROGRAM: &str = r#"
     done"#;
 
 #[test]
+#[ignore = "takes long"]
 fn a_state_that_is_rewritten_in_place_is_never_torn() {
     let (mut node, _dir) = lone(&[]);
     let kills: Vec<_> = sample::sampled(0..200).collect();

@@ -70,27 +70,6 @@ fn assert_limit_counts_no_suspension(phone: &LonePhone, limited: impl Fn(&str) -
 
 #[test]
 #[ignore = "needs Python, and the right to trace processes"]
-fn a_hidden_timeout_counts_no_suspension_at_any_level() {
-    rc_rig::needs!(Python);
-    std::thread::scope(|scope| {
-        for level in 0..=2 {
-            let phone = LonePhone::start_behind(at_level(level));
-            scope.spawn(move || assert_limit_counts_no_suspension(&phone, |job| format!("timeout 8 sh -c '{job}'")));
-        }
-    });
-}
-
-#[test]
-#[ignore = "needs Python, and the right to trace processes"]
-fn the_alarm_of_a_program_counts_no_suspension() {
-    rc_rig::needs!(Python);
-    let program = "import os, signal, subprocess, sys; signal.signal(14, lambda *_: os._exit(1)); signal.alarm(8); \
-                   subprocess.run(sys.argv[1], shell=True)";
-    assert_limit_counts_no_suspension(&LonePhone::start(), |job| format!("/usr/bin/python3 -c '{program}' '{job}'"));
-}
-
-#[test]
-#[ignore = "needs Python, and the right to trace processes"]
 fn a_periodic_timer_and_a_distant_limit_cost_no_work() {
     rc_rig::needs!(Python);
     let phone = LonePhone::start();
@@ -197,5 +176,33 @@ fn no_command_rests_with_a_lock_in_a_granted_directory() {
         film.finish();
         assert_eq!(place.ok(&format!("rc-node attach {id}")), "begun\ndone\nbegun\ndone\n", "level {level}");
         assert_eq!(phone.node.json(&["show", id.trim()])["attempts"].as_array().map(Vec::len), Some(2));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Python, and the right to trace processes"]
+    fn a_hidden_timeout_counts_no_suspension_at_any_level() {
+        rc_rig::needs!(Python);
+        std::thread::scope(|scope| {
+            for level in 0..=2 {
+                let phone = LonePhone::start_behind(at_level(level));
+                scope
+                    .spawn(move || assert_limit_counts_no_suspension(&phone, |job| format!("timeout 8 sh -c '{job}'")));
+            }
+        });
+    }
+
+    #[test]
+    #[ignore = "needs Python, and the right to trace processes"]
+    fn the_alarm_of_a_program_counts_no_suspension() {
+        rc_rig::needs!(Python);
+        let program = "import os, signal, subprocess, sys; signal.signal(14, lambda *_: os._exit(1)); signal.alarm(8); \
+                   subprocess.run(sys.argv[1], shell=True)";
+        assert_limit_counts_no_suspension(&LonePhone::start(), |job| {
+            format!("/usr/bin/python3 -c '{program}' '{job}'")
+        });
     }
 }

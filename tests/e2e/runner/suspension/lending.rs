@@ -17,6 +17,7 @@ fn assert_no_slot(node: &Device) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn small_jobs_borrow_slots_from_a_job_that_has_all_of_them() {
     let home = Household::start(|_| ());
     let films = LongCommands::new();
@@ -38,6 +39,7 @@ fn small_jobs_borrow_slots_from_a_job_that_has_all_of_them() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_higher_priority_suspends_only_a_command_without_a_grant() {
     let phone = LonePhone::start();
     let node = &phone.node;
@@ -81,6 +83,7 @@ fn without_an_owners_number_a_newcomer_starts_beside_the_long_commands() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn no_slot_is_lent_with_a_limit_of_one_or_with_little_memory() {
     let phone = LonePhone::start();
     let node = &phone.node;
@@ -109,33 +112,38 @@ fn set_free_mb(node: &Device, sensors: &PhoneSensors, mb: u32) {
     until("a new reading", PATIENCE, || if reading() == before { Err(before.to_string()) } else { Ok(()) });
 }
 
-#[test]
-fn idle_services_take_no_slots_unless_memory_is_short_or_the_owner_has_set_a_number() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let sensors = PhoneSensors::new(dir.path().join("sensors"));
-    let mut node = device(&dir, "attic", &["--allow=command,serve", "--role=mobile"]);
-    node.prefix = [sensors.prefix(), vec!["env".to_owned(), "-uRC_NODE_MAX_CONCURRENT_TASKS".to_owned()]].concat();
-    node.start();
-    let slots = node.json(&["peers"])[0]["max_concurrent_tasks"].as_u64().expect("a number") as usize;
+mod slow {
+    use super::*;
 
-    let servers = LongCommands::new();
-    for number in 0..=slots {
-        Workplace::new(&node).ok(&format!("rc-node serve add -d s{number} -- sleep {}", servers.seconds));
+    #[test]
+    #[ignore = "takes long"]
+    fn idle_services_take_no_slots_unless_memory_is_short_or_the_owner_has_set_a_number() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let sensors = PhoneSensors::new(dir.path().join("sensors"));
+        let mut node = device(&dir, "attic", &["--allow=command,serve", "--role=mobile"]);
+        node.prefix = [sensors.prefix(), vec!["env".to_owned(), "-uRC_NODE_MAX_CONCURRENT_TASKS".to_owned()]].concat();
+        node.start();
+        let slots = node.json(&["peers"])[0]["max_concurrent_tasks"].as_u64().expect("a number") as usize;
+
+        let servers = LongCommands::new();
+        for number in 0..=slots {
+            Workplace::new(&node).ok(&format!("rc-node serve add -d s{number} -- sleep {}", servers.seconds));
+        }
+        servers.until(slots + 1, 0);
+        assert_eq!(node.say(&["exec", "--", "echo", "hi"]).out, "hi\n");
+
+        set_free_mb(&node, &sensors, 200);
+        assert_no_slot(&node);
+        set_free_mb(&node, &sensors, 6_000);
+        node.json(&["policy", "set", &format!("max_tasks={slots}")]);
+        assert_no_slot(&node);
+        node.json(&["policy", "set", "max_tasks=default"]);
+
+        node.kill();
+        servers.until(0, 0);
+        node.flags.push(format!("--max-concurrent-tasks={slots}"));
+        node.start();
+        servers.until(slots, 0);
+        assert_no_slot(&node);
     }
-    servers.until(slots + 1, 0);
-    assert_eq!(node.say(&["exec", "--", "echo", "hi"]).out, "hi\n");
-
-    set_free_mb(&node, &sensors, 200);
-    assert_no_slot(&node);
-    set_free_mb(&node, &sensors, 6_000);
-    node.json(&["policy", "set", &format!("max_tasks={slots}")]);
-    assert_no_slot(&node);
-    node.json(&["policy", "set", "max_tasks=default"]);
-
-    node.kill();
-    servers.until(0, 0);
-    node.flags.push(format!("--max-concurrent-tasks={slots}"));
-    node.start();
-    servers.until(slots, 0);
-    assert_no_slot(&node);
 }

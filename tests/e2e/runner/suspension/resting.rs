@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 const HOT: &str = "battery 42 °C (max 40 °C), resumes at 36 °C";
 
 #[test]
+#[ignore = "takes long"]
 fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
     let phone = LonePhone::start();
     let node = &phone.node;
@@ -48,27 +49,6 @@ fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
 
     let timeline = node.get("/v1/jobs/films/timeline").expect("a timeline");
     assert_eq!(timeline["lanes"][0]["attempts"][0]["suspensions"][0]["why"], HOT, "{timeline:#}");
-}
-
-#[test]
-fn a_suspension_counts_toward_no_timeout_and_the_timeouts_still_apply() {
-    let phone = LonePhone::start();
-    let films = LongCommands::new();
-    let ids = [["--timeout", "10"], ["-p", "timeout=10"]]
-        .map(|limit| films.submit(&phone.node, &[&limit[..], &["--max-retries", "0"]].concat()));
-    let processes = films.until(2, 0);
-
-    rest(&phone.node);
-    films.until(0, 2);
-    sleep(Duration::from_secs(13));
-    assert_eq!(films.until(0, 2), processes);
-    end_rest(&phone.node);
-    assert_eq!(films.until(2, 0), processes);
-
-    for id in ids {
-        let result = phone.node.result(&id, PATIENCE);
-        assert_eq!(result["status"], "timeout", "{result:#}");
-    }
 }
 
 #[test]
@@ -122,56 +102,6 @@ fn a_suspended_command_does_not_outlive_a_killed_node_at_any_level() {
         phone.node.kill();
         film.until(0, 0);
     }
-}
-
-#[test]
-fn a_copy_stands_in_and_the_attempt_that_is_behind_gives_way() {
-    let home = Household::start(|_| ());
-    let laptop = &home.trio.nodes[0];
-    let film = LongCommands::new();
-    Workplace::new(laptop).ok(&format!("rc-node map -d --idempotent '{} {{}}' ::: a", film.script()));
-    let original = film.until(1, 0);
-    let id = laptop.json(&["ps"])[0]["task_id"].as_str().expect("an id").to_owned();
-    let first = home.trio.runner(&id);
-    let phone = &home.trio.nodes[first];
-
-    // This is the original's lead.
-    sleep(Duration::from_secs(10));
-    rest(phone);
-    film.until(1, 1);
-    end_rest(phone);
-    assert_eq!(film.until(1, 0), original);
-
-    rest(phone);
-    film.until(1, 1);
-    assert_ne!(film.until(1, 0), original, "the second copy has overtaken it");
-    film.finish();
-    let result = laptop.result(&id, PATIENCE);
-    assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
-}
-
-#[test]
-fn a_command_with_a_grant_waits_and_never_runs_beside_its_successor() {
-    let home = Household::start(|_| ());
-    let laptop = &home.trio.nodes[0];
-    let upload = LongCommands::new();
-    let id = upload.submit(laptop, &["--allow-network"]);
-    let original = upload.until(1, 0);
-    let first = home.trio.runner(&id);
-
-    let unplugged_at = Instant::now();
-    home.sensors[first].set_plugged(false);
-    upload.until(0, 1);
-    until("it has moved", PATIENCE, || match upload.processes().as_slice() {
-        [(pid, false)] if !original.contains(pid) => Ok(()),
-        [_, _, ..] => panic!("it has two attempts at once"),
-        others => Err(format!("{others:?}")),
-    });
-    assert!(unplugged_at.elapsed() >= Duration::from_secs(30));
-
-    upload.finish();
-    let result = laptop.result(&id, PATIENCE);
-    assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
 }
 
 #[test]
@@ -279,6 +209,7 @@ fn each_client_names_a_suspension_afterwards() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn clients_of_detached_jobs_say_that_commands_are_suspended() {
     let phone = LonePhone::start();
     let films = LongCommands::new();
@@ -315,4 +246,82 @@ fn a_pause_with_suspend_keeps_the_work_and_a_plain_one_ends_it() {
     film.until(0, 0);
     node.json(&["policy", "resume"]);
     assert_ne!(film.until(1, 0), process);
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_command_with_a_grant_waits_and_never_runs_beside_its_successor() {
+        let home = Household::start(|_| ());
+        let laptop = &home.trio.nodes[0];
+        let upload = LongCommands::new();
+        let id = upload.submit(laptop, &["--allow-network"]);
+        let original = upload.until(1, 0);
+        let first = home.trio.runner(&id);
+
+        let unplugged_at = Instant::now();
+        home.sensors[first].set_plugged(false);
+        upload.until(0, 1);
+        until("it has moved", PATIENCE, || match upload.processes().as_slice() {
+            [(pid, false)] if !original.contains(pid) => Ok(()),
+            [_, _, ..] => panic!("it has two attempts at once"),
+            others => Err(format!("{others:?}")),
+        });
+        assert!(unplugged_at.elapsed() >= Duration::from_secs(30));
+
+        upload.finish();
+        let result = laptop.result(&id, PATIENCE);
+        assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_copy_stands_in_and_the_attempt_that_is_behind_gives_way() {
+        let home = Household::start(|_| ());
+        let laptop = &home.trio.nodes[0];
+        let film = LongCommands::new();
+        Workplace::new(laptop).ok(&format!("rc-node map -d --idempotent '{} {{}}' ::: a", film.script()));
+        let original = film.until(1, 0);
+        let id = laptop.json(&["ps"])[0]["task_id"].as_str().expect("an id").to_owned();
+        let first = home.trio.runner(&id);
+        let phone = &home.trio.nodes[first];
+
+        // This is the original's lead.
+        sleep(Duration::from_secs(10));
+        rest(phone);
+        film.until(1, 1);
+        end_rest(phone);
+        assert_eq!(film.until(1, 0), original);
+
+        rest(phone);
+        film.until(1, 1);
+        assert_ne!(film.until(1, 0), original, "the second copy has overtaken it");
+        film.finish();
+        let result = laptop.result(&id, PATIENCE);
+        assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
+    }
+
+    #[test]
+    #[ignore = "takes long"]
+    fn a_suspension_counts_toward_no_timeout_and_the_timeouts_still_apply() {
+        let phone = LonePhone::start();
+        let films = LongCommands::new();
+        let ids = [["--timeout", "10"], ["-p", "timeout=10"]]
+            .map(|limit| films.submit(&phone.node, &[&limit[..], &["--max-retries", "0"]].concat()));
+        let processes = films.until(2, 0);
+
+        rest(&phone.node);
+        films.until(0, 2);
+        sleep(Duration::from_secs(13));
+        assert_eq!(films.until(0, 2), processes);
+        end_rest(&phone.node);
+        assert_eq!(films.until(2, 0), processes);
+
+        for id in ids {
+            let result = phone.node.result(&id, PATIENCE);
+            assert_eq!(result["status"], "timeout", "{result:#}");
+        }
+    }
 }
