@@ -40,8 +40,9 @@ fn any_name_can_be_asked_for() {
     let stored = node.say(&["template", "show", "Küche, 夜"]).json();
     assert_eq!(stored["defaults"]["requirements"]["timeout_seconds"], "1h30m");
     let run = node.json(&["template", "run", "Küche, 夜"]);
-    let last = node.result(run["task_ids"][3].as_str().expect("an id"), PATIENCE);
-    assert_eq!(node.json(&["show", run["task_ids"][3].as_str().expect("an id")])["requirements"]["timeout_seconds"], 5400.0);
+    let last_id = run["task_ids"][3].as_str().expect("an id");
+    assert_eq!(node.json(&["show", last_id])["requirements"]["timeout_seconds"], 5400.0);
+    let last = node.result(last_id, PATIENCE);
     assert_eq!(last["result"], json!(["北京", "2 {{", 3]), "{last}");
 
     let added = node.say(&["schedule", "add", "Küche, 夜", "every day", "--type", "echo"]);
